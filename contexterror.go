@@ -36,10 +36,5 @@ func checkContext(ctx context.Context) error {
 	if ctx.Err() == nil {
 		return nil
 	}
-	return storeError(ctx, ctx.Err())
-}
-
-// storeError converts an error of the store, which may be nil, for the caller whose context is ctx.
-func storeError(ctx context.Context, err error) error {
-	return blameContext(ctx, runstore.Failure(err))
+	return blameContext(ctx, runstore.Failure(ctx.Err()))
 }

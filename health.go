@@ -58,10 +58,6 @@ func errorText(err error) string {
 // in a cluster, is a member.
 func (r *Runtime) Ready() control.Readiness { return r.engine.Ready() }
 
-// LostRecords returns how many records this process has written that the database acknowledged and then lost, as in a
-// failover to a standby that lags. Each affected Run is logged.
-func (r *Runtime) LostRecords() int64 { return r.engine.Commits.Lost() }
-
 // MostWaiting is the maximum value of [Load.Waiting].
 const MostWaiting = 10_000
 
@@ -93,4 +89,4 @@ type MemoryUsage struct {
 }
 
 // Memory returns the current use of the memory budget.
-func (r *Runtime) Memory() MemoryUsage { return MemoryUsage(r.engine.Memory.Usage()) }
+func (r *Runtime) Memory() MemoryUsage { return MemoryUsage(r.engine.MemoryBudget.Usage()) }

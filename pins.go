@@ -46,16 +46,3 @@ func (r *Runtime) PinChanges(ctx context.Context, scope Scope, version Version) 
 	}
 	return changes, err
 }
-
-// ToolChanges counts the changes to servers' tools that a process has noticed.
-type ToolChanges struct {
-	// Withheld counts the tools and instructions that differed from the pins, once for each use of a tool list.
-	Withheld int64
-	// Relabeled counts the tools that their server gave a less dangerous class.
-	Relabeled int64
-}
-
-// ToolChanges returns the counts since the runtime was created.
-func (r *Runtime) ToolChanges() ToolChanges {
-	return ToolChanges{Withheld: r.engine.Targets.Pins.Withheld(), Relabeled: r.engine.Targets.Classes.Count()}
-}

@@ -1,17 +1,15 @@
 package psych
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/deepcopy"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/internal/runs/runstore"
-	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -98,11 +96,24 @@ func resultOf(run *runlog.Summary) (Result, error) {
 	return result, nil
 }
 
+// outcomeOf converts the result of a wait. run is nil if the wait has failed. err may also be the Run's own error, with the
+// cause of its cancellation. The function's large frame is not on the stack while the wait blocks.
+func outcomeOf(run *runlog.Summary, err error) (Result, error) {
+	if run == nil {
+		return Result{}, err
+	}
+	result, runErr := resultOf(run)
+	if run.Finished == nil && err != nil {
+		return Result{Usage: result.Usage, Cost: result.Cost}, err
+	}
+	return result, cmp.Or(err, runErr)
+}
+
 // Get returns the current result of any Run in the store, without waiting. It does not check the owner; for an ID from a
 // request, use [User.Wait] or [Approver.Get]. [Result.State] is empty while the Run is in progress. For a Run that
 // finished unsuccessfully, Get returns both the result and the error, as [Run.Wait] does.
 func (r Runs) Get(ctx context.Context, id string) (Result, error) {
-	summary, err := runstore.Summarize(ctx, r.store, id)
+	summary, err := r.runs.Summarize(ctx, id)
 	if err != nil {
 		return Result{}, blameContext(ctx, err)
 	}
@@ -114,38 +125,15 @@ func (r Runs) Get(ctx context.Context, id string) (Result, error) {
 // /files: "/files/report.csv" or "report.csv". Attachments and the files of earlier Runs can be read too. The error for a
 // missing file matches [io/fs.ErrNotExist].
 func (r Runs) ReadFile(ctx context.Context, id, path string) (journal.File, error) {
-	file, err := runstore.ReadFile(ctx, r.store, id, path)
+	file, err := r.runs.ReadFile(ctx, id, path)
 	return file, blameContext(ctx, err)
 }
 
-// Wait is like [Run.Wait], for any Run in the store. It does not check the owner; for an ID from a request, use
-// [User.Wait]. It does not execute the Run, so a queued one needs a process that calls [Runtime.Serve] or
-// [Runtime.Resume]. Prefer it to [Runtime.Stream] if you need only the result. While a Run is queued, each caller that
-// waits for it polls the store about once a second.
-//
-// Wait keeps waiting after [Runtime.Close], because another process may finish the Run. To shut down, cancel ctx first.
+// Wait returns the result of any Run in the store, once it has finished or is suspended. It does not check the owner; for
+// an ID from a request, use [User.Wait], which has the details.
 func (r *Runtime) Wait(ctx context.Context, id string) (Result, error) {
-	r.engine.Scheduler.Await(id)
-	for {
-		result, err := r.Runs().Get(connshare.ForWatcher(ctx), id)
-		if result.State == "" && ctx.Err() != nil {
-			return Result{}, ctx.Err()
-		}
-		if err != nil || result.State != "" {
-			return result, err
-		}
-		for event, err := range r.Watch(ctx, id, result.Seq, journal.DetailOutline) {
-			if err != nil && !errors.Is(err, live.ErrRewound) {
-				return Result{}, err
-			}
-			if event.Type == journal.TypeSuspended {
-				break
-			}
-		}
-		if ctx.Err() != nil {
-			return Result{}, ctx.Err()
-		}
-	}
+	run, err := agentrun.RunsOf(r.engine).Wait(ctx, id)
+	return outcomeOf(run, blameContext(ctx, err))
 }
 
 // Output decodes the validated output of a completed Run. It fails with

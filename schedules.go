@@ -7,7 +7,6 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/secret"
 )
 
 // Schedules manages schedules on behalf of one caller; see docs/guides/schedules.md. [Runtime.Serve] starts their Runs.
@@ -24,12 +23,6 @@ func (r *Runtime) Schedules(scope Scope) Schedules {
 	return Schedules{schedules.Client{Service: r.engine.Schedules, Caller: caller, Trusted: true}}
 }
 
-// SchedulesAs returns the schedules that an authenticated caller may manage. Those that it creates, replaces or resumes
-// depend on the caller's token, which must be stored or be accepted by a [ScheduleSource].
-func (r *Runtime) SchedulesAs(caller access.Caller, token secret.Text) Schedules {
-	return Schedules{schedules.Client{Service: r.engine.Schedules, Caller: caller, Token: token}}
-}
-
 // ScheduleSource supplies the Specs and tokens of schedules, in addition to the stored ones. Each field is optional.
 type ScheduleSource struct {
 	// Specs returns Specs by name. It is called before each Run and must not block.
@@ -43,9 +36,6 @@ type ScheduleSource struct {
 func (r *Runtime) AddScheduleSource(source ScheduleSource) {
 	r.engine.Schedules.Sources.Add(source.Specs, source.Access)
 }
-
-// SchedulePauses returns how many schedules this process has paused because of failures or lost access.
-func (r *Runtime) SchedulePauses() int64 { return r.engine.Schedules.Pauses() }
 
 // Create adds a schedule that the caller owns. It fails with [failure.InvalidArguments] for invalid settings, such as
 // an expression that never fires, and with [failure.BudgetExceeded] if a quota is full.

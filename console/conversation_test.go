@@ -21,7 +21,7 @@ func TestConversation_AcceptsMessagesAtAnyTimeAndNamesBranches(t *testing.T) {
 	}
 	checkAccessible(t, page)
 
-	delivery, err := bridge.Engine(s.runtime).Send(t.Context(), conversation.Message{Request: admission.Request{
+	delivery, err := bridge.Engine(s.runtime).Conversations.Send(t.Context(), conversation.Message{Request: admission.Request{
 		Scope: cho.Scope, Version: s.specs["team"], Input: `client__locate {"precise":true}`, Instructions: "Be <b>brief</b>.",
 		Delegate:    admission.Delegate{Name: "helpdesk"},
 		Imported:    []model.Message{{Role: model.RoleUser, Text: "hello"}, {Role: model.RoleAssistant, Text: "Hello."}},

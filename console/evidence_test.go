@@ -9,6 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal/sqlite"
@@ -36,7 +37,7 @@ func (s *fixture) storedPolicy(tenant string) string {
 func (s *fixture) awaitNoConnection() {
 	s.t.Helper()
 	for range time.Tick(100 * time.Millisecond) {
-		held, err := s.runtime.Held(s.t.Context())
+		held, err := bridge.Engine(s.runtime).Held(s.t.Context())
 		testfail.On(s.t, err)
 		if len(held) == 0 {
 			return

@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/api/requestaudit"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
-	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -51,6 +51,8 @@ type Options struct {
 type Gateway struct {
 	Options
 
+	// engine is that of Runtime, or nil without one.
+	engine   *engine.Engine
 	mux      *http.ServeMux
 	sessions *mcpserver.Sessions
 	// authority admits requests, and ends them when their caller loses access.
@@ -83,12 +85,12 @@ func New(options Options) *Gateway {
 	g.listening, g.endListening = context.WithCancel(context.Background())
 	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.writeError}
 	if options.Runtime != nil { // the metadata needs no runtime
-		stored := options.Runtime.Authenticator(nil).(registry.Authenticator)
-		g.sessions = mcpserver.NewSessions(stored.SessionKey)
-		g.authority.Erasures = stored.Registry
-		g.logger = stored.Logger
-		g.audit = bridge.Engine(options.Runtime).Audit
-		g.authority.Logger = stored.Logger
+		g.engine = bridge.Engine(options.Runtime)
+		g.sessions = mcpserver.NewSessions(g.engine.Data.SessionKey)
+		g.authority.Erasures = g.engine.Registry
+		g.logger = g.engine.Logger
+		g.audit = g.engine.Audit
+		g.authority.Logger = g.engine.Logger
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
 	g.mux.Handle(AgentPath, accesswatch.Handler(http.HandlerFunc(g.serve)))

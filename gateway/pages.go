@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/mcp/resourcetools"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
@@ -68,7 +67,7 @@ func (v *clientRequest) readPage(ctx context.Context, found *offer.Offer, uri st
 	}
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
-	contents, err := bridge.Engine(v.Runtime).ReadPage(ctx, v.caller.Scope, v.version, v.upstreamSession(), found, uri)
+	contents, err := v.engine.ReadPage(ctx, v.caller.Scope, v.version, v.upstreamSession(), found, uri)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func (v *clientRequest) endSession(ctx context.Context) error {
 	if err := v.sessions.End(ctx, v.caller.Scope, v.session); err != nil {
 		return err
 	}
-	v.Runtime.EndSession(ctx, v.caller.Scope, v.version, v.upstreamSession())
+	v.engine.EndSession(ctx, v.caller.Scope, v.version, v.upstreamSession())
 	v.writer.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -112,7 +112,7 @@ func (v *clientRequest) listenInSession(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listWait)
 	defer cancel()
 	if v.sessionHasEnded(ctx, 0) {
-		v.Runtime.EndSession(ctx, v.caller.Scope, v.version, v.upstreamSession())
+		v.engine.EndSession(ctx, v.caller.Scope, v.version, v.upstreamSession())
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
@@ -38,7 +37,7 @@ const (
 func (v *clientRequest) offered(ctx context.Context, wait time.Duration, previous *offer.Offer) (*offer.Offer, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return bridge.Engine(v.Runtime).Offer(ctx, v.caller.Scope, v.version, psych.Client{Session: v.upstreamSession(), Apps: v.session.Apps}, previous)
+	return v.engine.Offer(ctx, v.caller.Scope, v.version, psych.Client{Session: v.upstreamSession(), Apps: v.session.Apps}, previous)
 }
 
 func (v *clientRequest) serverInfo() mcpserver.Object {
@@ -143,7 +142,7 @@ func (v *clientRequest) reportMissing(found *offer.Offer) {
 	for _, server := range found.Servers {
 		isRequired := func(declared spec.Server) bool { return declared.Name == server.Name && !declared.Optional }
 		if !server.Reachable && slices.ContainsFunc(v.version.Spec().MCPServers, isRequired) {
-			bridge.Engine(v.Runtime).Warnings.Report(warning.GatewayServerMissing, zap.String("tenant", v.caller.Scope.Tenant),
+			v.engine.Warnings.Report(warning.GatewayServerMissing, zap.String("tenant", v.caller.Scope.Tenant),
 				zap.String("spec", v.version.Name()), zap.String("server", server.Name), zap.String("reason", server.Reason))
 		}
 	}

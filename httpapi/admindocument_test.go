@@ -79,7 +79,7 @@ func TestSubmittedSpec_WaitsForTheMemoryBudgetUnlessItIsSmall(t *testing.T) {
 		filling, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for filling.Err() == nil {
-			other := bridge.Engine(l.runtime).Memory.Open(fmt.Sprint("other", len(others)), "")
+			other := bridge.Engine(l.runtime).MemoryBudget.Open(fmt.Sprint("other", len(others)), "")
 			others = append(others, other)
 			_ = other.Charge(filling, 1<<20) // it times out once the budget is full
 		}

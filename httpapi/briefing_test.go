@@ -231,7 +231,7 @@ func TestBriefing_ReportsThatTheWritesCannotBeRead(t *testing.T) {
 	s.deliver(path+"/messages", object{"input": "no"})
 	idle := idleAPI{t: t, store: s.store}
 	runtime := idle.newRuntime(psych.Options{})
-	bridge.Engine(runtime).HistoryLimit = 1
+	bridge.Engine(runtime).Admission.HistoryLimit = 1
 	idle.api = httpapi.New(httpapi.Options{Runtime: runtime, Access: callers})
 	_, run := idle.do("GET", "/v1/runs/"+id, "")
 	if got := run.Get("[waits.#,later_messages.0.input,earlier_writes_unavailable]").Raw; got != `[1,"no",true]` {

@@ -5,7 +5,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -34,6 +33,6 @@ func (a *API) readBudget(r request) (response, error) {
 	if _, err := messages.NewScope(scope.Tenant, scope.Principal); err != nil || !utf8.ValidString(scope.String()) {
 		return response{}, invalid("tenant and principal must be UTF-8 text without control characters")
 	}
-	remainder, err := bridge.Engine(a.Runtime).UserBudget(r.Context(), scope)
+	remainder, err := a.engine.UserBudget(r.Context(), scope)
 	return response{body: remainder}, err
 }

@@ -54,7 +54,7 @@ func (a *API) findOwnConversations(r request, filter journal.Filter, text string
 	limit := cmp.Or(filter.Limit, journal.DefaultLimit)
 	filter.Limit = searchBatch
 	for started := time.Now(); time.Since(started) < searchTimeout; {
-		batch, err := a.Runtime.Runs().Conversations(r.Context(), filter)
+		batch, err := a.runs.Conversations(r.Context(), filter)
 		if len(batch) == 0 {
 			return matches, err
 		}
@@ -103,13 +103,13 @@ func (a *API) conversationContains(r request, found titledConversation, text str
 	ctx := r.Context()
 	if !a.isEncrypted(r) {
 		first := journal.Query{Tenant: found.Scope.Tenant, RunID: found.ID}
-		candidates, err := a.Runtime.Runs().Search(ctx, journal.Filter{Query: first, Text: text})
+		candidates, err := a.runs.SearchForDisplay(ctx, journal.Filter{Query: first, Text: text})
 		if len(candidates) == 0 {
 			return false, err
 		}
 	}
 	defer membudget.Mark(ctx)()
-	started, err := a.storedRuns().Started(ctx, found.ID)
+	started, err := a.runs.Started(ctx, found.ID)
 	if started == nil {
 		return false, err
 	}

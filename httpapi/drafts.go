@@ -150,7 +150,7 @@ func (t target) label(metadata map[string]string) (map[string]string, error) {
 // publish the draft of every unfinished Run. The conversation's drafts must also all belong to the same tenant.
 func (a *API) checkDraftConversation(r request, id string, draft agentrun.Draft, grants []string) error {
 	own := r.caller.Scope
-	runs, err := a.Runtime.Runs().Search(r.Context(), journal.Filter{
+	runs, err := a.runs.SearchForDisplay(r.Context(), journal.Filter{
 		Query:        journal.Query{Tenant: own.Tenant, Principal: own.Principal, Limit: 2 * runstore.MaxQueued},
 		Conversation: id,
 		Kind:         journal.KindAgent,
@@ -167,7 +167,7 @@ func (a *API) checkDraftConversation(r request, id string, draft agentrun.Draft,
 			continue
 		}
 		checked[run.Version] = true
-		started, err := a.storedRuns().Started(r.Context(), run.RunID)
+		started, err := a.runs.Started(r.Context(), run.RunID)
 		if started != nil && started.Draft {
 			_, err = a.service(r).AuthorizeDraft(r.Context(), a.admin(r), started, grants)
 		}
@@ -198,7 +198,7 @@ func (a *API) ownDraft(r request, runID string) (target, error) {
 	if !r.caller.Is(access.Admin) || runID == "" || strings.ContainsRune(runID, 0) || !utf8.ValidString(runID) { // PostgreSQL rejects such text
 		return target{}, nil
 	}
-	started, err := a.storedRuns().Started(r.Context(), runID)
+	started, err := a.runs.Started(r.Context(), runID)
 	if started == nil || !started.Draft || started.Scope != r.caller.Scope || started.Parent != nil {
 		return target{}, err
 	}

@@ -16,14 +16,14 @@ func (a *API) setFeedback(r request, found journal.Summary) (response, error) {
 	if err := r.read(&body); err != nil {
 		return response{}, err
 	}
-	feedback, err := a.Runtime.Runs().SetFeedback(r.Context(), found.RunID, r.caller.Scope, body.Score, body.Comment)
+	feedback, err := a.runs.SetFeedback(r.Context(), found.RunID, r.caller.Scope, body.Score, body.Comment)
 	return response{body: feedback}, err
 }
 
 // listFeedback responds with the feedback on a Run. Approvers and operators get all of it. Any other caller gets only
 // their own, so that a Run's owner cannot read a reviewer's comments.
 func (a *API) listFeedback(r request, found journal.Summary) (response, error) {
-	given, err := a.Runtime.Runs().Feedback(r.Context(), found.RunID)
+	given, err := a.runs.Feedback(r.Context(), found.RunID)
 	if !r.caller.Is(access.Approver) && !r.caller.Is(access.Operator) {
 		given = slices.DeleteFunc(given, func(feedback journal.Feedback) bool { return feedback.By != r.caller.Scope })
 	}
@@ -31,5 +31,5 @@ func (a *API) listFeedback(r request, found journal.Summary) (response, error) {
 }
 
 func (a *API) deleteFeedback(r request, found journal.Summary) (response, error) {
-	return response{body: struct{}{}}, a.Runtime.Runs().DeleteFeedback(r.Context(), found.RunID, r.caller.Scope)
+	return response{body: struct{}{}}, a.runs.DeleteFeedback(r.Context(), found.RunID, r.caller.Scope)
 }

@@ -49,7 +49,7 @@ func withRelativeFilePath(r *http.Request) *http.Request {
 // downloadFile responds with a file from a Run's conversation. It is always sent as an attachment, so that a browser
 // does not display it.
 func (a *API) downloadFile(r request, found journal.Summary) (response, error) {
-	file, err := a.Runtime.Runs().ReadFile(r.Context(), found.RunID, filename.Files+r.PathValue("path"))
+	file, err := a.runs.ReadFile(r.Context(), found.RunID, filename.Files+r.PathValue("path"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return response{}, missing(errcode.FileNotFound, err.Error())
 	}

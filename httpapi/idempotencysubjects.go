@@ -64,7 +64,7 @@ func feedbackSubject(a *API, r request, _ *idempotency.Receipt) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	given, err := a.Runtime.Runs().Feedback(r.Context(), found.RunID)
+	given, err := a.runs.Feedback(r.Context(), found.RunID)
 	if err != nil {
 		return nil, err
 	}

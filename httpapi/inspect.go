@@ -23,7 +23,7 @@ func (a *API) readTurnRequest(r request, found journal.Summary) (response, error
 	if err != nil {
 		return response{}, invalid("the turn must be an integer; the first turn is 1")
 	}
-	turn, err := a.storedRuns().TurnRequest(r.Context(), a.specReader(r), found.RunID, number)
+	turn, err := a.runs.TurnRequest(r.Context(), a.specReader(r), found.RunID, number)
 	if errors.Is(err, rebuild.ErrNoTurn) {
 		err = notFound(err.Error())
 	}
@@ -33,7 +33,7 @@ func (a *API) readTurnRequest(r request, found journal.Summary) (response, error
 // specReader returns what decides whether the request's caller may read a Run's Spec and reasoning. An operator can read
 // all Versions, and a tenant admin only those of the tenant's own Specs.
 func (a *API) specReader(r request) *runstore.SpecReader {
-	reader := a.storedRuns().SpecReader(r.caller)
+	reader := a.runs.SpecReader(r.caller)
 	if r.caller.Is(access.Admin) {
 		reader.IsPublished = func(ctx context.Context, tenant, name, version string) bool {
 			found, _ := findPublished(ctx, a.admin(r), tenant, name, version)
@@ -45,7 +45,7 @@ func (a *API) specReader(r request) *runstore.SpecReader {
 
 // readCase responds with an evaluation case that is made from a Run.
 func (a *API) readCase(r request, found journal.Summary) (response, error) {
-	data, err := a.storedRuns().EvalCase(r.Context(), found.RunID)
+	data, err := a.runs.EvalCase(r.Context(), found.RunID)
 	if errors.Is(err, evalcase.ErrUnsuitable) && !found.Status.Ended() {
 		err = failure.New(failure.KindInvalidArguments, err.Error(), errcode.RunUnfinished)
 	} else if errors.Is(err, evalcase.ErrUnsuitable) {

@@ -17,14 +17,14 @@ var inlineTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp"}
 // cannot read it.
 func (a *API) readPart(r request, found journal.Summary) (response, error) {
 	digest := r.PathValue("digest")
-	part, err := a.storedRuns().FindPart(r.Context(), found.RunID, digest)
+	part, err := a.runs.FindPart(r.Context(), found.RunID, digest)
 	if err != nil {
 		return response{}, err
 	}
 	if part.Digest == "" {
 		return response{}, notFound("run " + found.RunID + " has no part " + digest)
 	}
-	data, err := a.storedRuns().PartData(r.Context(), part)
+	data, err := a.runs.PartData(r.Context(), part)
 	mediaType := "application/octet-stream"
 	disposition := "attachment"
 	if slices.Contains(inlineTypes, part.MediaType) {

@@ -54,7 +54,7 @@ func (a *API) listRecords(w http.ResponseWriter, r request, id string, after int
 	prefix := start
 	filter := a.specReader(r).Filter(r.Context(), id)
 	batches := bufio.NewWriterSize(w, batchBytes)
-	for record, err := range a.storedRuns().Records(r.Context(), id, after, journal.DetailJSON) {
+	for record, err := range a.runs.Records(r.Context(), id, after, journal.DetailJSON) {
 		var data []byte
 		if err == nil {
 			data, err = servedRecord(filter(record)).MarshalJSON()

@@ -6,16 +6,20 @@ import (
 	"net/http"
 	"strings"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/timezone"
+	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
 
-func (a *API) schedules(r request) psych.Schedules { return a.Runtime.SchedulesAs(r.caller, r.token()) }
+// schedules returns the schedules that the request's caller may manage. Those that it creates, replaces or resumes depend
+// on the caller's token.
+func (a *API) schedules(r request) schedules.Client {
+	return schedules.Client{Service: a.engine.Schedules, Caller: r.caller, Token: r.token(), Key: r.Header.Get("Idempotency-Key")}
+}
 
 // token returns the bearer token that has authenticated the request.
 func (r request) token() secret.Text {
@@ -60,7 +64,7 @@ func (a *API) createSchedule(r request) (response, error) {
 		return response{}, err
 	}
 	settings.TimeZone = cmp.Or(settings.TimeZone, r.Header.Get(agentrun.TimeZoneHeader))
-	created, err := a.schedules(r).CreateOnce(r.Context(), r.Header.Get("Idempotency-Key"), settings)
+	created, err := a.schedules(r).Create(r.Context(), settings)
 	return response{status: http.StatusCreated, location: "/v1/schedules/" + created.ID, body: created}, err
 }
 
@@ -90,7 +94,7 @@ func (a *API) listSchedules(r request) (response, error) {
 
 // scheduleRoute returns an operation that calls do with the schedule ID in the request's path, and responds with the
 // schedule that do returns.
-func scheduleRoute(do func(psych.Schedules, context.Context, string) (journal.Schedule, error)) operation {
+func scheduleRoute(do func(schedules.Client, context.Context, string) (journal.Schedule, error)) operation {
 	return func(a *API, r request) (response, error) {
 		result, err := do(a.schedules(r), r.Context(), r.PathValue("schedule"))
 		return response{body: result}, err
@@ -107,6 +111,6 @@ func (a *API) runSchedule(r request) (response, error) {
 		return response{}, err
 	}
 	return a.launch(r, mode, func(ctx context.Context, _ agentrun.Service) (string, error) {
-		return a.schedules(r).RunOnce(ctx, r.Header.Get("Idempotency-Key"), r.PathValue("schedule"))
+		return a.schedules(r).Run(ctx, r.PathValue("schedule"))
 	})
 }

@@ -57,11 +57,11 @@ func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
 	if !isOperator || !skill.ValidDigest(hash) {
 		return spec.Version{}, missing
 	}
-	runs, err := a.Runtime.Runs().Search(r.Context(), journal.Filter{Query: journal.Query{Limit: 1}, Spec: name, Version: hash})
+	runs, err := a.runs.SearchForDisplay(r.Context(), journal.Filter{Query: journal.Query{Limit: 1}, Spec: name, Version: hash})
 	if len(runs) == 0 {
 		return spec.Version{}, cmp.Or(err, missing)
 	}
-	started, err := a.storedRuns().Started(r.Context(), runs[0].RunID)
+	started, err := a.runs.Started(r.Context(), runs[0].RunID)
 	if started == nil {
 		return spec.Version{}, cmp.Or(err, missing)
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/timezone"
-	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/model"
 
 	"github.com/psych-systems/psych-go/access"
@@ -33,7 +32,7 @@ func (a *API) readUsage(r request) (response, error) {
 			return response{}, forbidden("only an operator may read another tenant's usage")
 		}
 	}
-	rows, err := a.Runtime.Runs().Usage(r.Context(), query)
+	rows, err := a.runs.Usage(r.Context(), query)
 	if len(rows) > maxUsageRows {
 		err = invalid("the report has more than %d rows; narrow tenant, since or until, or shorten group_by", maxUsageRows)
 	}
@@ -48,9 +47,8 @@ func (a *API) readUsage(r request) (response, error) {
 // and each tenant that appears in rows. It omits a tenant that has no budget.
 func (a *API) budgets(queried string, rows []journal.UsageTotal) map[string]model.Budget {
 	budgets := map[string]model.Budget{}
-	planes := a.Runtime.Authenticator(nil).(registry.Authenticator).Planes
 	add := func(tenant string) {
-		if budget := planes.Budget(tenant); tenant != "" && budget != (model.Budget{}) {
+		if budget := a.engine.Planes.Budget(tenant); tenant != "" && budget != (model.Budget{}) {
 			budgets[tenant] = budget
 		}
 	}

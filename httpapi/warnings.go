@@ -39,7 +39,7 @@ func (a *API) countWarnings(r request) (response, error) {
 	var found []counted
 	for _, code := range codes {
 		filter.Warning = model.WarningCode(code)
-		runs, err := a.Runtime.Runs().Search(r.Context(), filter)
+		runs, err := a.runs.SearchForDisplay(r.Context(), filter)
 		if err != nil {
 			return response{}, err
 		}

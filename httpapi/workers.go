@@ -16,8 +16,10 @@ const (
 )
 
 // lacksWorker reports whether this process does not execute Runs although [Options.AdmitOnly] is not set, which is
-// probably a mistake in its setup.
-func (a *API) lacksWorker() bool { return !a.AdmitOnly && !a.Runtime.Serving() }
+// probably a mistake in its setup. Without a durable store, a process executes its Runs without serving.
+func (a *API) lacksWorker() bool {
+	return !a.AdmitOnly && !a.engine.Serving() && a.engine.Store.Durable()
+}
 
 // warnWithoutWorker logs a warning the first time that a process without a worker is about to queue a Run.
 func (a *API) warnWithoutWorker() {

@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -24,7 +25,7 @@ const (
 // Handler serves the metrics in the Prometheus text format. It omits gauges that cannot be
 // collected in time.
 func (t *Telemetry) Handler(runtime *psych.Runtime) http.Handler {
-	t.metrics.runtime.Store(runtime)
+	t.metrics.engine.Store(bridge.Engine(runtime))
 	exposition := promhttp.HandlerFor(t.metrics.registry, promhttp.HandlerOpts{})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t.metrics.collect(r.Context(), runtime)
@@ -42,6 +43,7 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 	// Later scrapes share the result, so the first one must not cancel the collection.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), collectTimeout)
 	defer cancel()
+	e := m.engine.Load()
 	load, err := runtime.Load(ctx)
 	set(err, m.runs, map[string]int{"driven": load.Driven, "waiting": load.Waiting})
 	usage := runtime.Memory()
@@ -52,8 +54,8 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 		"cached":    int(usage.Cached),
 	})
 	set(nil, m.memoryWaiting, map[string]int{"": usage.Waiting})
-	set(nil, m.modelQueue, map[string]int{"": bridge.Engine(runtime).Budgets.RateLimits.Waiting()})
-	held, err := runtime.Held(ctx)
+	set(nil, m.modelQueue, map[string]int{"": e.Budgets.RateLimits.Waiting()})
+	held, err := e.Held(ctx)
 	m.setConnections(held, err)
 	m.setWaits(runtime.Runs().List(ctx, journal.Query{Status: journal.StatusRunning, Limit: psych.MostWaiting}))
 	m.collectedAt = time.Now()
@@ -80,7 +82,7 @@ func (m *metrics) setWaits(running []journal.Summary, err error) {
 }
 
 // setConnections sets the gauges of connections.
-func (m *metrics) setConnections(held []psych.Connection, err error) {
+func (m *metrics) setConnections(held []engine.Connection, err error) {
 	states := zero(connectionStates)
 	breakers := zero(breakerStates)
 	grants := zero(grantStates)
@@ -89,15 +91,15 @@ func (m *metrics) setConnections(held []psych.Connection, err error) {
 	tools := 0
 	bytes := 0
 	for _, connection := range held {
-		states[known(connectionStates, connection.State)]++
-		breakers[known(breakerStates, connection.Breaker)]++
-		if connection.Grant != nil {
-			grants[known(grantStates, connection.Grant.State)]++
+		states[known(connectionStates, connection.GetState())]++
+		breakers[known(breakerStates, connection.GetBreaker())]++
+		if grant := connection.GetGrant(); grant != nil {
+			grants[known(grantStates, grant.GetState())]++
 		}
-		running += connection.CallsInFlight
-		waiting += connection.CallsWaiting
-		tools += connection.Tools
-		bytes += int(connection.CatalogueBytes)
+		running += int(connection.GetCallsInFlight())
+		waiting += int(connection.GetCallsWaiting())
+		tools += int(connection.GetToolCount())
+		bytes += int(connection.GetCatalogueBytes())
 	}
 	set(err, m.connections, states)
 	set(err, m.breakers, breakers)

@@ -12,9 +12,9 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -39,7 +39,7 @@ type metrics struct {
 	collecting  sync.Mutex
 	collectedAt time.Time
 	// runtime supplies the counters that no record or event shows. It is nil until a handler is created.
-	runtime atomic.Pointer[psych.Runtime]
+	engine atomic.Pointer[engine.Engine]
 }
 
 // The values of labels. Any other value is reported as "other".
@@ -110,22 +110,24 @@ func newMetrics() *metrics {
 		memoryWaiting:   gauges("psych_memory_waiting", "Responses, requests and reads that wait for memory."),
 		nextRetry:       gauges("psych_next_retry_timestamp_seconds", "Unix time of the earliest scheduled retry, or 0 if there is none.", "dependency"),
 	}
-	runtimeCounter := func(name, help string, count func(*psych.Runtime) int64) {
+	runtimeCounter := func(name, help string, count func(*engine.Engine) int64) {
 		with.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 {
-			if runtime := m.runtime.Load(); runtime != nil {
-				return float64(count(runtime))
+			if e := m.engine.Load(); e != nil {
+				return float64(count(e))
 			}
 			return 0
 		})
 	}
 	runtimeCounter("psych_pins_withheld_total", "Tools and server instructions withheld because they differ from the pins, counted per use of a tool list.",
-		func(r *psych.Runtime) int64 { return r.ToolChanges().Withheld })
+		func(e *engine.Engine) int64 { return e.Targets.Pins.Withheld() })
 	runtimeCounter("psych_tools_relabeled_total", "Tools that their server gave a less dangerous class.",
-		func(r *psych.Runtime) int64 { return r.ToolChanges().Relabeled })
-	runtimeCounter("psych_journal_lost_records_total", "Records that the database acknowledged and then lost in a failover.", (*psych.Runtime).LostRecords)
-	runtimeCounter("psych_schedules_paused_total", "Schedules paused because of failures or lost access.", (*psych.Runtime).SchedulePauses)
+		func(e *engine.Engine) int64 { return e.Targets.Classes.Count() })
+	runtimeCounter("psych_journal_lost_records_total", "Records that the database acknowledged and then lost in a failover.",
+		func(e *engine.Engine) int64 { return e.Commits.Lost() })
+	runtimeCounter("psych_schedules_paused_total", "Schedules paused because of failures or lost access.",
+		func(e *engine.Engine) int64 { return e.Schedules.Pauses() })
 	runtimeCounter("psych_sweep_failures_total", "Sweeps that failed to delete some expired data.",
-		func(r *psych.Runtime) int64 { return bridge.Engine(r).Data.FailedSweeps() })
+		func(e *engine.Engine) int64 { return e.Data.FailedSweeps() })
 	m.registerWarnings(with)
 	m.initSeries()
 	return m
@@ -140,8 +142,8 @@ func (m *metrics) registerWarnings(with promauto.Factory) {
 			ConstLabels: prometheus.Labels{"code": string(row.Code)},
 		}
 		with.NewCounterFunc(options, func() float64 {
-			if runtime := m.runtime.Load(); runtime != nil {
-				return float64(bridge.Engine(runtime).Warnings.Count(row.Code))
+			if e := m.engine.Load(); e != nil {
+				return float64(e.Warnings.Count(row.Code))
 			}
 			return 0
 		})

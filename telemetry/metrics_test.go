@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -42,10 +43,10 @@ var labels = map[string][]string{
 func (p *process) awaitReports(wantReady, wantTools int) {
 	p.t.Helper()
 	for start := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-		held, err := p.Held(p.t.Context())
+		held, err := bridge.Engine(p.Runtime).Held(p.t.Context())
 		ready, tools := 0, 0
 		for _, one := range held {
-			if tools += one.Tools; one.State == "ready" && one.CallsInFlight == 0 {
+			if tools += int(one.GetToolCount()); one.GetState() == "ready" && one.GetCallsInFlight() == 0 {
 				ready++
 			}
 		}

@@ -53,7 +53,7 @@ func (e *Engine) spawn() {
 		e.front = e.pool
 	}
 	if e.cluster != nil {
-		e.front = e.cluster.Spawn(e.pool, e.Memory, e.config.OnSupervision, e.hooks.Middleware)
+		e.front = e.cluster.Spawn(e.pool, e.MemoryBudget, e.config.OnSupervision, e.hooks.Middleware)
 	}
 	var leaseUntil func() time.Time
 	if e.lease != nil {
@@ -64,7 +64,7 @@ func (e *Engine) spawn() {
 		beforeAppend = e.unknownOutcomes().BeforeAppend
 	}
 	e.runs = e.system.Root.Spawn(run.SupervisorProps(run.Deps{
-		Memory:               e.Memory,
+		Memory:               e.MemoryBudget,
 		Budgets:              e.Budgets,
 		AdmitWarning:         e.Warnings.Admit,
 		Webhooks:             e.Planes.Webhooks,
@@ -76,10 +76,10 @@ func (e *Engine) spawn() {
 		Sandbox:              e.config.Sandbox,
 		IsSandboxed:          e.isSandboxed,
 		Planes:               e.Planes,
-		Owner:                e.Owner,
+		Owner:                e.owner,
 		Lease:                e.config.Lease,
 		LeaseUntil:           leaseUntil,
-		Gate:                 e.gate,
+		Gate:                 e.Gate,
 		Notes:                e.Features.Notes,
 		BeforeAppend:         beforeAppend,
 		MemoryFiles:          e.Features.Memory,
@@ -93,7 +93,7 @@ func (e *Engine) spawn() {
 		BudgetChars:          e.mcp.BudgetChars,
 		TrustAnnotations:     e.config.TrustAnnotations,
 		PartialToolLists:     e.hooks.Simulate != nil,
-		AtTerminal:           e.hooks.AtTerminal,
+		AtTerminal:           e.config.AtTerminal,
 		CallTimeout:          e.mcp.CallTimeout,
 		ConnectTimeout:       e.mcp.ConnectTimeout,
 		TraceParent:          e.config.TraceParent,
@@ -116,15 +116,15 @@ func (e *Engine) newScheduler() *scheduler.Scheduler {
 		Runs:             e.runs,
 		Store:            runtimestore.WithoutClaims(e.Store),
 		OwnedLister:      e.Features.OwnedLister,
-		Owner:            e.Owner,
+		Owner:            e.owner,
 		Lease:            e.lease,
 		MinCheckInterval: e.hooks.MinCheckInterval,
-		Memory:           e.Memory,
+		Memory:           e.MemoryBudget,
 		Changed:          e.Hub.Changed,
 		MaxRuns:          e.config.MaxRuns,
 		MaxRunsPerTenant: e.config.MaxRunsPerTenant,
 		Refusal:          e.refusal,
-		Capabilities:     e.Capabilities,
+		Capabilities:     e.capabilities,
 		Refresh:          e.Registry.Sync,
 		NewHandle:        e.newUnrequestedHandle,
 		Logger:           e.Logger,

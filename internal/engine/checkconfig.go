@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -87,13 +88,12 @@ func (c Config) checkCanServe() error {
 	return nil
 }
 
-// logNegativePatience warns of a value that a program may have meant as "no limit". Released programs may set it, so it
-// is not an error.
-func (c Config) logNegativePatience() {
-	if c.Patience < 0 {
-		c.Logger.Warn("Options.Patience is negative, so every approval, question and login expires immediately; "+
-			"set a positive duration, or 0 for 24 hours", zap.Duration("patience", c.Patience))
+// checkPatience rejects a value that a program may have meant as "no limit", but with which every wait would expire immediately.
+func checkPatience(patience time.Duration) error {
+	if patience < 0 {
+		return failure.New(failure.KindInvalidArguments, "Options.Patience is negative; set a positive duration, or 0 for 24 hours", nil)
 	}
+	return nil
 }
 
 // checkMounts fails if a launcher's read-only mount would show the SQLite store or a secret's file to every tenant's sandbox.
@@ -125,7 +125,7 @@ func (e *Engine) checkMounts(secrets secret.Resolver) error {
 func (e *Engine) checkStoreEnforces(tenants *policy.Policy, settings *gate.Settings) error {
 	hasTotals := gate.Rules{Process: settings}.HasTotals() || tenants.HasTotals()
 	switch {
-	case e.hooks.OnlyInspects:
+	case e.config.OnlyInspects:
 		return nil
 	case hasTotals && !e.Features.Has.Totals:
 		return storeext.Unsupported("rules with a total")
@@ -139,11 +139,11 @@ func (e *Engine) checkStoreEnforces(tenants *policy.Policy, settings *gate.Setti
 // logUnsupportedTenants logs each configured tenant that cannot start a Run, because its policy needs something that the
 // store lacks, such as the ledger for a budget. That is not an error of [New], because the other tenants work.
 func (e *Engine) logUnsupportedTenants() {
-	if e.hooks.OnlyInspects {
+	if e.config.OnlyInspects {
 		return
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(e.config.Tenants)) {
-		if err := e.CheckStoreFeatures(tenant); err != nil {
+		if err := e.Admission.CheckStoreFeatures(tenant); err != nil {
 			e.Logger.Warn("every run of this tenant will be rejected; set store (in Go, Options.Store) to SQLite or PostgreSQL",
 				zap.String("tenant", tenant), zap.Error(err))
 		}

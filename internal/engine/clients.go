@@ -22,7 +22,7 @@ import (
 // server fails, only its tools are missing from the result. If nothing has changed, Offer returns the previous
 // argument, which may be nil on the first call.
 func (e *Engine) Offer(ctx context.Context, scope messages.Scope, version spec.Version, call run.Client, previous *offer.Offer) (*offer.Offer, error) {
-	if err := e.CheckCanExecute(version); err != nil {
+	if err := e.Admission.CheckCanExecute(version); err != nil {
 		return nil, err
 	}
 	definition := version.Spec()

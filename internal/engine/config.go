@@ -78,6 +78,12 @@ type Config struct {
 	TraceParent   func(runID, callID string) string
 	Faults        *faults.Plan
 
+	// OnlyInspects is set by a command that starts no Runs, such as "runtime tools". Its memory store is not the store of the
+	// deployment's Runs, so the runtime does not report that this store cannot enforce a tenant's policy.
+	OnlyInspects bool
+	// AtTerminal is as in run.Deps.
+	AtTerminal bool
+
 	Hooks testhook.Settings
 }
 

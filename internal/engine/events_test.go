@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -35,9 +33,7 @@ func (s slowStore) Read(ctx context.Context, id string, after int64) (records []
 
 func TestEvents_SurviveAQueueOfMoreThanThirtySeconds(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		admitter := &admission.Admitter{}
-		admitter.Store = slowStore{reads: connshare.New(1)}
-		engine := &Engine{Service: &conversation.Service{Admitter: admitter}, Hub: &live.Hub{}}
+		engine := &Engine{Store: slowStore{reads: connshare.New(1)}, Hub: &live.Hub{}}
 		var streams sync.WaitGroup
 		for range 100 {
 			streams.Go(func() {

@@ -21,7 +21,7 @@ import (
 // Tools resolves a Version's tools for a scope, as the next turn of a Run would. It also returns the listing of each of
 // the Version's servers, in their order. An unreachable server is no error.
 func (e *Engine) Tools(ctx context.Context, scope messages.Scope, version spec.Version) (*offer.Offer, []offer.Server, error) {
-	if err := e.CheckCanExecute(version); err != nil {
+	if err := e.Admission.CheckCanExecute(version); err != nil {
 		return nil, nil, err
 	}
 	if err := e.Planes.AdmitSpec(scope.Tenant, version.Spec().Name); err != nil {
@@ -48,7 +48,7 @@ func (e *Engine) ToolWarnings(scope messages.Scope, resolved *offer.Offer, serve
 		}
 		return tools
 	}
-	rules := e.gate(scope.Tenant)
+	rules := e.Gate(scope.Tenant)
 	warnings := rules.Unmatched(gate.KnownTools{Servers: resolved.Servers, IsHostTool: isHostTool, List: list})
 	for _, tool := range resolved.Unbound() {
 		warnings = append(warnings, tool.Name+" is withheld: "+tool.Why)
@@ -74,7 +74,7 @@ type PinChange struct {
 // PinChanges compares the pins with the tool lists that a Version's servers have for a scope. It skips servers that are
 // not pinned or cannot be listed.
 func (e *Engine) PinChanges(ctx context.Context, scope messages.Scope, version spec.Version) ([]PinChange, error) {
-	if err := e.CheckCanExecute(version); err != nil {
+	if err := e.Admission.CheckCanExecute(version); err != nil {
 		return nil, err
 	}
 	set := e.Targets.Pins.Pins()
@@ -103,7 +103,7 @@ func (e *Engine) PinChanges(ctx context.Context, scope messages.Scope, version s
 
 func (e *Engine) offer(scope messages.Scope, previous *offer.Offer, servers []offer.Server, definition spec.Spec, agents ...offer.HostTool) (*offer.Offer, error) {
 	hosts := append(e.hosts.Offered(definition.Tools), agents...)
-	resolved, err := offer.ResolveBound(previous, servers, hosts, e.budget(), e.gate(scope.Tenant).Bindings())
+	resolved, err := offer.ResolveBound(previous, servers, hosts, e.budget(), e.Gate(scope.Tenant).Bindings())
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,12 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/internal/engine/targets"
@@ -37,6 +40,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/turn/callcheck"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // configure checks and compiles the settings. Its last step creates the egress, so a failure leaves nothing to close.
@@ -52,7 +56,7 @@ func (e *Engine) configure() (err error) {
 	if err := e.wrapStore(); err != nil {
 		return err
 	}
-	if !e.hooks.OnlyInspects {
+	if !e.config.OnlyInspects {
 		if err := processes.CheckAtStart(e.config.Store, e.Logger); err != nil {
 			return runstore.Failure(err)
 		}
@@ -78,7 +82,7 @@ func (e *Engine) configure() (err error) {
 	e.Planes.HostServers = slices.Collect(maps.Keys(e.mcp.HostServers))
 	e.Budgets = &budget.Enforcer{
 		Ledger: e.Features.Ledger,
-		Owner:  e.Owner,
+		Owner:  e.owner,
 		Budget: e.Planes.Budget,
 		Now:    e.Clock,
 		Logger: e.Logger,
@@ -105,11 +109,11 @@ func (e *Engine) wrapStore() (err error) {
 	if !e.Store.Durable() {
 		return nil
 	}
-	guarding := failover.Options{Audit: e.Features.Admin, Owner: e.Owner, Logger: e.Logger}
+	guarding := failover.Options{Audit: e.Features.Admin, Owner: e.owner, Logger: e.Logger}
 	if e.durable, err = runtimestore.New(e.Store, e.wake, e.unknownOutcomes().BeforeAppend, guarding); err != nil {
 		return err
 	}
-	e.durable.Memory = e.Memory
+	e.durable.Memory = e.MemoryBudget
 	e.Store = e.durable
 	e.Commits = e.durable.Guard
 	return nil
@@ -117,17 +121,17 @@ func (e *Engine) wrapStore() (err error) {
 
 // assemble builds the parts that admission and the actors use, and acquires the lease on a durable store.
 func (e *Engine) assemble() (err error) {
-	e.Features.Deleter = runstore.DroppingFrom(e.Histories, e.Features.Deleter)
+	e.Features.Deleter = runstore.DroppingFrom(historycache.Cache{Budget: e.MemoryBudget}, e.Features.Deleter)
 	if err := e.loadAdmin(); err != nil {
 		return err
 	}
 	if err := e.manageData(); err != nil {
 		return err
 	}
-	if e.Models, err = e.connectModels(); err != nil {
+	if e.models, err = e.connectModels(); err != nil {
 		return err
 	}
-	e.Model = e.config.Faults.Model(modelrouter.New(e.Models, e.Planes.AdmitModel, e.Secrets))
+	e.Model = e.config.Faults.Model(modelrouter.New(e.models, e.Planes.AdmitModel, e.Secrets))
 	e.Budgets.RateLimits = &ratelimit.Queues{
 		Policy:        e.Planes.AdmitModel,
 		Secrets:       e.Secrets,
@@ -138,10 +142,9 @@ func (e *Engine) assemble() (err error) {
 	if e.Targets, err = e.newTargets(); err != nil {
 		return err
 	}
-	e.CheckAgentNames = e.Targets.CheckAgentNames
-	e.Capabilities = e.capabilities()
+	e.capabilities = e.newCapabilities()
 	if e.Store.Durable() {
-		e.lease, err = scheduler.Acquire(e.Store, e.Owner, e.config.Lease, e.Logger)
+		e.lease, err = scheduler.Acquire(e.Store, e.owner, e.config.Lease, e.Logger)
 	}
 	return err
 }
@@ -151,7 +154,7 @@ func (e *Engine) assemble() (err error) {
 func (e *Engine) loadAdmin() (err error) {
 	e.adminHost = registry.Host{
 		Planes:    e.Planes,
-		Register:  e.CheckCanExecute,
+		Register:  func(version spec.Version) error { return e.Admission.CheckCanExecute(version) },
 		HasPrice:  e.Budgets.HasPrice,
 		Config:    config.Config{Models: map[string]config.Model{}, Launchers: e.config.Launchers},
 		Approvals: func() approval.Rules { return e.approvals.Load().Source() },
@@ -173,7 +176,7 @@ func (e *Engine) loadAdmin() (err error) {
 		PermitsSpec:   e.PermitsSpec,
 		Expiry:        e.config.ScheduleExpiry,
 	}
-	e.adminHost.Authors = registry.Authors{Registry: e.Registry, Files: e.Sources, Memory: e.Memory}
+	e.adminHost.Authors = registry.Authors{Registry: e.Registry, Files: e.Sources, Memory: e.MemoryBudget}
 	e.adminHost.Secrets, err = registry.NewSecrets(e.Registry, e.Planes, e.mcp.Secrets, e.config.SecretKeys)
 	e.Secrets = e.adminHost.Secrets
 	return err
@@ -251,7 +254,7 @@ func (e *Engine) newTargets() (*targets.Targets, error) {
 		Planes:          e.Planes,
 		Egress:          e.Egress,
 		Logger:          e.Logger,
-		Memory:          e.Memory,
+		Memory:          e.MemoryBudget,
 		ExchangeTimeout: e.hooks.ExchangeTimeout,
 		Elicitation:     e.mcp.Elicitation,
 		NewFence:        e.newFence,
@@ -277,8 +280,8 @@ func (e *Engine) newTargets() (*targets.Targets, error) {
 	})
 }
 
-// capabilities describes which Specs the runtime can execute with its options and its store.
-func (e *Engine) capabilities() *scheduler.Capabilities {
+// newCapabilities describes which Specs the runtime can execute with its options and its store.
+func (e *Engine) newCapabilities() *scheduler.Capabilities {
 	simulated := e.hooks.Simulate != nil
 	provided := scheduler.Provided{
 		MCP:         e.config.MCP != nil || simulated,
@@ -302,6 +305,40 @@ func (e *Engine) unknownOutcomes() callcheck.Outcomes {
 	return callcheck.Outcomes{Store: e.config.Store, Notes: e.Features.Notes, ReadsClientLists: inUse}
 }
 
+func (e *Engine) newAdmitter() *admission.Admitter {
+	return &admission.Admitter{
+		Store:           e.Store,
+		Features:        e.Features,
+		Registry:        e.Registry,
+		Planes:          e.Planes,
+		Secrets:         e.Secrets,
+		Quotas:          e.Quotas,
+		MemoryBudget:    e.MemoryBudget,
+		Scheduler:       e.Scheduler,
+		Owner:           e.owner,
+		Capabilities:    e.capabilities,
+		Gate:            e.Gate,
+		CheckAgentNames: e.Targets.CheckAgentNames,
+		Models:          e.models,
+		HistoryLimit:    e.MemoryBudget.HistoryLimit(),
+		Histories:       historycache.Cache{Budget: e.MemoryBudget},
+		Policy:          e.Policy,
+		Clock:           e.Clock,
+	}
+}
+
+func (e *Engine) newConversations() *conversation.Service {
+	return &conversation.Service{
+		Admission:    e.Admission,
+		Store:        e.Store,
+		Features:     e.Features,
+		MemoryBudget: e.MemoryBudget,
+		Scheduler:    e.Scheduler,
+		Gate:         e.Gate,
+		Clock:        e.Clock,
+	}
+}
+
 func (e *Engine) newSchedules() *schedules.Service {
 	var audit runstore.AuditWriter
 	if store, err := e.adminHost.Store(); err == nil {
@@ -311,7 +348,7 @@ func (e *Engine) newSchedules() *schedules.Service {
 		Store:        e.Store,
 		Schedules:    e.Features.Schedules,
 		ListAll:      e.Features.Internal.AllSchedules,
-		Admitter:     e.Admitter,
+		Admitter:     e.Admission,
 		Refusal:      e.refusal,
 		Webhooks:     e.Planes.Webhooks,
 		Audit:        audit,

@@ -99,22 +99,15 @@ func TestPackageComments_TellEmbeddersWhatToUse(t *testing.T) {
 	}
 }
 
-func TestRootComment_GroupsEveryMethodOfRuntime(t *testing.T) {
-	comment := contentOf(t, "doc.go")
-	_, groups, _ := strings.Cut(comment, "# The methods of Runtime")
-	methods := 0
-	for name := range signatures(parsePackage(t, ".")) {
-		member, ofRuntime := strings.CutPrefix(name, "Runtime.")
-		if !ofRuntime || !token.IsExported(member) {
-			continue
-		}
-		methods++
-		if !strings.Contains(groups, "["+name+"]") {
-			t.Errorf("doc.go does not list %s under a task", name)
-		}
+func TestRootComment_ShowsOneWay(t *testing.T) {
+	want := []string{"Runtime.As", "Runtime.AsApprover", "Runtime.Close", "Runtime.Serve", "User.Stream"}
+	var shown []string
+	for _, link := range regexp.MustCompile(`\[((?:Runtime|Runs|Run|User|Approver)\.\w+)\]`).FindAllStringSubmatch(contentOf(t, "doc.go"), -1) {
+		shown = append(shown, link[1])
 	}
-	if methods == 0 {
-		t.Error("Runtime's methods were not found")
+	slices.Sort(shown)
+	if shown = slices.Compact(shown); !slices.Equal(shown, want) {
+		t.Errorf("doc.go shows %q, want %q; document any other method where it is declared", shown, want)
 	}
 }
 

@@ -9,8 +9,9 @@ import (
 	"sync"
 	"time"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -101,8 +102,8 @@ func (w *world) retryUntilRecovered(who string, try func() error) {
 func (w *world) checkLeaks() {
 	time.Sleep(2*w.idleClose + 2*time.Minute)
 	for _, p := range w.processes {
-		held, err := p.runtime.Held(context.Background())
-		held = slices.DeleteFunc(held, func(c psych.Connection) bool { return c.State == "closed" })
+		held, err := bridge.Engine(p.runtime).Held(context.Background())
+		held = slices.DeleteFunc(held, func(c engine.Connection) bool { return c.GetState() == "closed" })
 		actors := p.connectionActors()
 		if err != nil || len(held) > 0 || len(actors) > 0 {
 			w.violate(connectionLeaks, "%s has the actors %q, and reports %+v, %v", p, actors, held, err)

@@ -16,6 +16,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -37,6 +38,8 @@ const cancelTimeout = 10 * time.Second
 // Session is one conversation. Its runtime needs a durable store, because approvals suspend a Run.
 type Session struct {
 	Runtime *psych.Runtime
+	// Runs are those of Runtime.
+	Runs    agentrun.Runs
 	Scope   psych.Scope
 	Version spec.Version
 	// By is recorded as the author of decisions.

@@ -47,7 +47,7 @@ func startWaitingRun(t *testing.T, tenants map[string]psych.Tenant) waitingRun {
 func (w waitingRun) prompt(t *testing.T, nextLine func() string) string {
 	var notes strings.Builder
 	decider := chat.Decider{
-		Recorder: agentrun.NewRecorder(bridge.Engine(w.runtime), harness.Acme.Principal),
+		Recorder: agentrun.RunsOf(bridge.Engine(w.runtime)).Recorder(harness.Acme.Principal),
 		RunID:    w.id,
 		Seq:      w.shown.Seq,
 		Screen:   chat.Screen{Notes: &notes, Width: func() int { return 400 }},
@@ -120,7 +120,7 @@ func TestPrompt_AsksWhetherToRunALostCallAgain(t *testing.T) {
 	testfail.On(t, err)
 	var question string
 	decider := chat.Decider{
-		Recorder: agentrun.NewRecorder(bridge.Engine(runtime), harness.Acme.Principal),
+		Recorder: agentrun.RunsOf(bridge.Engine(runtime)).Recorder(harness.Acme.Principal),
 		RunID:    run.ID(),
 		Seq:      shown.Seq,
 		Screen:   chat.Screen{Notes: &strings.Builder{}, Width: func() int { return 400 }},

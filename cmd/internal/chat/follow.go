@@ -9,10 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -137,13 +134,13 @@ func (s *Session) report(err error) {
 // decideAll prompts the user for a decision on each wait, and then resumes the Run. It does nothing if the Run has
 // records after seq.
 func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
-	state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
+	state, err := s.Runs.Summarize(ctx, s.LastRun)
 	if err != nil || state.Seq > seq || !state.Resting {
 		return err
 	}
 	view.pause()
 	decider := &Decider{
-		Recorder:     agentrun.NewRecorder(bridge.Engine(s.Runtime), s.By),
+		Recorder:     s.Runs.Recorder(s.By),
 		RunID:        s.LastRun,
 		Seq:          state.Seq,
 		Screen:       s.Screen,
@@ -202,7 +199,7 @@ func (s *Session) ask(ctx context.Context, label string, seen int64) (string, er
 		if s.leaving && !wasLeaving {
 			return "", s.undecided(io.EOF)
 		}
-		state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
+		state, err := s.Runs.Summarize(ctx, s.LastRun)
 		if err != nil || state.Cancelled != nil || state.Finished != nil {
 			return "", cmp.Or(err, errNotWaiting)
 		}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/base/units"
@@ -153,7 +152,7 @@ func (p *program) probeWith(ctx context.Context, rt *deployment.Runtime, scope m
 		ctx, cancel = context.WithTimeout(ctx, p.consentTimeout+connectTimeout)
 		defer cancel()
 	}
-	return bridge.Engine(rt.Runtime).Probe(ctx, scope, target)
+	return rt.Engine.Probe(ctx, scope, target)
 }
 
 func printProbed(out io.Writer, found report.Probe) {

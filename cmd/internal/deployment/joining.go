@@ -6,10 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
@@ -18,7 +16,7 @@ import (
 // the lease of the node's previous instance expires. The zero value has not joined.
 type Joining struct {
 	name    string
-	runtime atomic.Pointer[psych.Runtime]
+	runtime atomic.Pointer[Runtime]
 }
 
 var _ control.Node = (*Joining)(nil)
@@ -31,7 +29,7 @@ func (j *Joining) Listen(ctx context.Context, node config.Cluster, logger *zap.L
 }
 
 // Joined forwards all further requests to the runtime.
-func (j *Joining) Joined(runtime *psych.Runtime) { j.runtime.Store(runtime) }
+func (j *Joining) Joined(runtime *Runtime) { j.runtime.Store(runtime) }
 
 const notJoinedMessage = "this node has not joined its cluster yet"
 
@@ -62,7 +60,7 @@ func (j *Joining) Drain(ctx context.Context) error {
 // ReloadFailed counts a failed reload of the control endpoint's certificate; see [control.Options.Node].
 func (j *Joining) ReloadFailed(err error) {
 	if runtime := j.runtime.Load(); runtime != nil {
-		bridge.Engine(runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
+		runtime.Engine.Warnings.Report(warning.ReloadFailed, zap.Error(err))
 	}
 }
 

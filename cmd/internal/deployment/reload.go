@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
@@ -18,7 +17,7 @@ import (
 
 // ReportFailedReload counts and logs a change of a file, such as the configuration or a Spec, that was not applied.
 func (r *Runtime) ReportFailedReload(err error) {
-	bridge.Engine(r.Runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
+	r.Engine.Warnings.Report(warning.ReloadFailed, zap.Error(err))
 }
 
 // Reload waits until the configuration, the pins and the published Specs are completely written, then

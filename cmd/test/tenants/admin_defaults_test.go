@@ -7,6 +7,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -125,7 +126,7 @@ func TestPolicy_InGoLiftsARestrictionByName(t *testing.T) {
 	}
 	tenants["acme"] = psych.Tenant{Lifts: []string{"specs", "budget"}}
 	check(t, runtime.SetTenants(tenants))
-	if !runtime.PermitsSpec("acme", "sales") {
+	if !bridge.Engine(runtime).PermitsSpec("acme", "sales") {
 		t.Error("the restriction on Specs still applies")
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -74,7 +75,7 @@ func TestScale_StoredTokensAndTenants(t *testing.T) {
 	_, err := rt.Admin().PutTenant(t.Context(), "t1", []byte("specs: [b]"), admin.AnyETag)
 	check(t, err)
 	lap("one policy change")
-	if store.loaded.Load() != 1 || !rt.PermitsSpec("t1", "b") || rt.PermitsSpec("t2", "b") {
+	if store.loaded.Load() != 1 || !bridge.Engine(rt).PermitsSpec("t1", "b") || bridge.Engine(rt).PermitsSpec("t2", "b") {
 		t.Errorf("the change loaded %d resources, want it to affect one", store.loaded.Load())
 	}
 }

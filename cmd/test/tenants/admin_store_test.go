@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
@@ -83,7 +84,7 @@ func TestStoreOutage_FailsClosed(t *testing.T) {
 	})
 	_, err := auth.Authenticate(t.Context(), "ops")
 	check(t, err)
-	if cutOff.PermitsSpec("globex", "agent") || cutOff.PermitsSpec("newer", "agent") {
+	if bridge.Engine(cutOff).PermitsSpec("globex", "agent") || bridge.Engine(cutOff).PermitsSpec("newer", "agent") {
 		t.Error("a restricted or unreadable policy is open")
 	}
 	_, err = healthy.Admin().PutTenant(t.Context(), "acme", []byte("specs: []"), "")

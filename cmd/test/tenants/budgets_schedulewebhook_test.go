@@ -8,6 +8,8 @@ import (
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -44,12 +46,13 @@ func TestWebhooks_ReportPausedSchedules(t *testing.T) {
 	if got := pauses.expect(t, "schedule.paused")[0].Data; got.ScheduleID != failing.ID || got.Reason != "5 times in a row have failed" {
 		t.Errorf("got %+v", got)
 	}
-	expiring := budgetMust(runtime.SchedulesAs(owner, secret.NewText("oidc")).Create(ctx, settings))
+	withToken := schedules.Client{Service: bridge.Engine(runtime).Schedules, Caller: owner, Token: secret.NewText("oidc")}
+	expiring := budgetMust(withToken.Create(ctx, settings))
 	pauses.expect(t, "schedule.paused", "schedule.paused")
 	if got := budgetMust(runtime.Schedules(acme).Get(ctx, expiring.ID)); got.Status != "paused" {
 		t.Errorf("got %+v", got)
 	}
-	harness.Eventually(t, "both pauses are counted", func() bool { return runtime.SchedulePauses() == 2 })
+	harness.Eventually(t, "both pauses are counted", func() bool { return bridge.Engine(runtime).Schedules.Pauses() == 2 })
 	for _, event := range runs.expect(t, "run.failed", "run.failed", "run.failed", "run.failed", "run.failed") {
 		if event.Data.ScheduleID != failing.ID {
 			t.Errorf("got %+v", event)

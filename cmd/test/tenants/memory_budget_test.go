@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
@@ -46,7 +47,7 @@ func TestBudget_WaitForMemoryDoesNotTimeOutCallOrBlockOtherTenants(t *testing.T)
 			server, settings.RootCAs = harness.ServerSpec(started), mcptest.RootCAs()
 		}
 		runtime, agent := harness.Start(t, settings), harness.Agent(t, nil, server)
-		hog, release := runtime.Meter(t.Context(), harness.Acme.Tenant)
+		hog, release := bridge.Engine(runtime).MemoryBudget.Ensure(t.Context(), harness.Acme.Tenant)
 		check(t, membudget.Charge(hog, 1<<30))
 
 		run := memoryMust(runtime.Start(t.Context(), harness.Acme, agent, "crm__large {}"))(t)
@@ -158,12 +159,12 @@ func TestBudget_FullTenantCanStillCancel(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 4 << 20})
 	id := memoryMust(runtime.Admit(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 600<<10)))(t)
-	hog, release := runtime.Meter(t.Context(), harness.Acme.Tenant)
+	hog, release := bridge.Engine(runtime).MemoryBudget.Ensure(t.Context(), harness.Acme.Tenant)
 	defer release()
 	check(t, membudget.Charge(hog, 1<<30))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	ctx, done := runtime.Meter(ctx, harness.Acme.Tenant)
+	ctx, done := bridge.Engine(runtime).MemoryBudget.Ensure(ctx, harness.Acme.Tenant)
 	defer done()
 	check(t, runtime.Runs().Cancel(ctx, id, "ann"))
 }
@@ -174,7 +175,7 @@ func TestBudget_ResumedRunDoesNotWaitForItsCaller(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 1 << 20, Model: psych.UseModel(harness.Play(harness.Say("done")))})
 	id := memoryMust(runtime.Admit(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 900<<10)))(t)
-	ctx, done := runtime.Meter(t.Context(), harness.Acme.Tenant)
+	ctx, done := bridge.Engine(runtime).MemoryBudget.Ensure(t.Context(), harness.Acme.Tenant)
 	defer done()
 	memoryWait(t, memoryMust(runtime.Resume(ctx, id))(t), journal.StateCompleted)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine"
-	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -27,8 +26,8 @@ func TestIsolation_ListHasOnlyTheCallersTasks(t *testing.T) {
 	store := memory.New(0)
 	started := journal.RunStarted{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}, Spec: "support", Definition: version.Canonical()}
 	testfail.On(t, store.Append(t.Context(), "run_1", 0, runstore.Numbered("run_1", 0, time.Now(), started)))
-	admitter := &admission.Admitter{Store: store, Features: storeext.Resolve(store)}
-	engine := &engine.Engine{Service: &conversation.Service{Admitter: admitter}}
+	features := storeext.Resolve(store)
+	engine := &engine.Engine{Store: store, Features: features, Conversations: &conversation.Service{Store: store, Features: features}}
 	for scope, want := range map[messages.Scope]bool{
 		{Tenant: "acme", Principal: "ann"}:   true,
 		{Tenant: "acme", Principal: "bob"}:   false,

@@ -9,8 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine"
-	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
@@ -36,7 +34,7 @@ func TestFindAttachment_IgnoresTheFilesOfTools(t *testing.T) {
 		journal.ToolCallFinished{CallID: "c", Parts: file("result")},
 	)))
 	var s Service
-	s.Engine = &engine.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{Store: store, Features: storeext.Resolve(store)}}}
+	s.Engine = &engine.Engine{Store: store, Features: storeext.Resolve(store)}
 	found := ""
 	for record, err := range s.Runs().Records(t.Context(), testRun, 0, journal.DetailAbridged) {
 		testfail.On(t, err)

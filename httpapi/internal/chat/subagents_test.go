@@ -9,8 +9,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine"
-	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -44,8 +42,7 @@ func (l *progressLog) ReportProgress(progress Progress) {
 func TestSubAgents_FollowsTheChildOfAProgramUntilClosed(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		store := &workingChild{}
-		engine := &engine.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{}}}
-		engine.Store = store
+		engine := &engine.Engine{Store: store}
 		log := &progressLog{}
 		stream := newTranslator(testRun, Known{}, log)
 		agents := &subAgents{runs: agentrun.RunsOf(engine), flush: func(bool) {}, translate: stream.apply, t: stream}

@@ -15,7 +15,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/engine"
@@ -43,12 +42,12 @@ type Briefer struct {
 
 // BrieferOf returns a Briefer that uses the runtime's cache of histories and its limit on their size.
 func BrieferOf(e *engine.Engine) Briefer {
-	return Briefer{runs: RunsOf(e), histories: e.Histories, historyLimit: e.HistoryLimit}
+	return Briefer{runs: RunsOf(e), histories: e.Admission.Histories, historyLimit: e.Admission.HistoryLimit}
 }
 
 // NewBriefer returns a Briefer for a command, which may have no runtime.
 func NewBriefer(store journal.Store) Briefer {
-	return Briefer{runs: Runs{store, new(storeext.Resolve(store))}, historyLimit: math.MaxInt64}
+	return Briefer{runs: RunsIn(store), historyLimit: math.MaxInt64}
 }
 
 // BriefRun is like [Briefer.Brief] for a caller that has not read the Run's waits. It fails if it cannot read them.

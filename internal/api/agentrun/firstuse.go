@@ -18,7 +18,7 @@ type FirstUse struct {
 	Version spec.Version
 }
 
-// FirstStart returns the Run that [Agent.StartOnce] has started for the caller's key. follows reports whether the route
+// FirstStart returns the Run that [Agent.StartOnRoute] has started for the caller's key. follows reports whether the route
 // starts follow-ups.
 func (s Service) FirstStart(ctx context.Context, route, key string, follows bool) (FirstUse, error) {
 	scope := s.Caller.Scope
@@ -44,7 +44,7 @@ func keyForRoute(route, key string) string { return route + " " + key }
 
 // FirstMessage returns the Run of one of the caller's conversations that received the message with a key.
 func (s Service) FirstMessage(ctx context.Context, conversationID, key string) (FirstUse, error) {
-	id, err := s.Engine.FindByKey(ctx, s.Caller.Scope, conversationID, key)
+	id, err := s.Engine.Conversations.FindByKey(ctx, s.Caller.Scope, conversationID, key)
 	if id == "" || err != nil {
 		return FirstUse{}, err
 	}

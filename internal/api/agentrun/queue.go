@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -54,11 +53,7 @@ func (r Runs) Waiting(ctx context.Context, filter journal.Filter, user messages.
 			slices.SortStableFunc(found, byStart)
 		}
 	}
-	found = found[:min(len(found), limit)]
-	for i := range found {
-		found[i].Metadata = runmeta.WithoutBody(found[i].Metadata)
-	}
-	return found, nil
+	return forDisplay(found[:min(len(found), limit)]), nil
 }
 
 // firstReason returns the reason of a Run's first open wait, apart from logins that are not user's. It is "" if there is

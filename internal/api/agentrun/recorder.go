@@ -9,15 +9,14 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
-	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Recorder records decisions without checking a role. [Service.Decide] uses it after its checks. The command line and
-// evaluations use it directly, because a user who can open the store needs no role.
+// Recorder records decisions without checking a role. [Service.Decide] uses it after its checks. psych.Runs, the command line
+// and evaluations use it directly, because a user who can open the store needs no role.
 type Recorder struct {
 	Store journal.Store
 	// Scheduler is the scheduler of this process's runtime. It is nil if the process has only opened the store, without
@@ -39,21 +38,14 @@ type Recorder struct {
 	watches bool
 }
 
-// NewRecorder returns a Recorder for a program that resumes each Run itself after a decision, as the terminal chat
-// does.
-func NewRecorder(e *engine.Engine, by string) Recorder {
-	r := recorderOf(e, by)
-	r.Resumes = true
-	return r
-}
-
-func recorderOf(e *engine.Engine, by string) Recorder {
-	return Recorder{
-		Store:     e.Store,
-		Scheduler: e.Scheduler,
-		By:        by,
-		Checks:    runstore.DecisionChecks{Gate: e.Gate, Policy: e.Policy},
+// Recorder returns a [Recorder] for a program that may resume each Run itself after a decision, as the terminal chat does.
+func (r Runs) Recorder(by string) Recorder {
+	recorder := Recorder{Store: r.store, By: by, Resumes: true}
+	if r.engine != nil {
+		recorder.Scheduler = r.engine.Scheduler
+		recorder.Checks = runstore.DecisionChecks{Gate: r.engine.Gate, Policy: r.engine.Policy}
 	}
+	return recorder
 }
 
 // Record records decisions on a Run in order, and notifies the schedulers once at the end. A decision may come too

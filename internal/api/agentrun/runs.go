@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -23,40 +23,25 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Runs reads stored Runs for the protocol adapters, which do not use the store themselves. It does not check access, so
-// the adapter must first find the Run for its caller, as with [Agent.Find].
+// Runs reads and manages stored Runs for the Go API and the protocol adapters, which do not use the store themselves. It
+// does not check access, so an adapter must first find the Run for its caller, as with [Agent.Find].
 type Runs struct {
 	store    journal.Store
 	features *storeext.Features
+	// engine is nil in a process that has only opened the store.
+	engine *engine.Engine
 }
 
-// RunsOf returns the reader of an engine's Runs.
-func RunsOf(e *engine.Engine) Runs { return Runs{e.Store, &e.Features} }
+// RunsIn returns the Runs of a store that this process has opened without a runtime.
+func RunsIn(store journal.Store) Runs {
+	return Runs{store: store, features: new(storeext.Resolve(store))}
+}
 
-// Runs returns the reader of the runtime's Runs.
+// RunsOf returns an engine's Runs.
+func RunsOf(e *engine.Engine) Runs { return Runs{store: e.Store, features: &e.Features, engine: e} }
+
+// Runs returns the runtime's Runs.
 func (s Service) Runs() Runs { return RunsOf(s.Engine) }
-
-// Search lists the Runs that match filter, newest first.
-func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	if err := r.features.CheckFilter(filter); err != nil {
-		return nil, err
-	}
-	found, err := r.features.Searcher.Search(ctx, filter)
-	return found, runstore.Failure(err)
-}
-
-// SearchWithOwnLogins lists the Runs that match filter for display, except those of other users that wait only for
-// logins. With a custom store, it fails with [errors.ErrUnsupported].
-func (r Runs) SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error) {
-	if r.features.HasCustomSearch() {
-		return nil, errors.ErrUnsupported
-	}
-	found, err := r.features.Internal.SearchWithOwnLogins(ctx, filter, user)
-	for i := range found {
-		found[i].Metadata = runmeta.WithoutBody(found[i].Metadata)
-	}
-	return found, runstore.Failure(err)
-}
 
 // Line returns the IDs of the Runs on a conversation's current branch, oldest first. Their history is what the next
 // message continues; see [conversation.Line].
@@ -226,4 +211,17 @@ func (r Runs) TurnRequest(ctx context.Context, reader *runstore.SpecReader, id s
 // EvalCase returns an evaluation case that is made from a Run, as YAML; see [evalcase.Export].
 func (r Runs) EvalCase(ctx context.Context, id string) ([]byte, error) {
 	return evalcase.Export(ctx, r.store, id)
+}
+
+// Store returns the store of the Runs.
+func (r Runs) Store() journal.Store { return r.store }
+
+// ReadFile returns a file of a Run's conversation with its content, as that Run has left it so far.
+func (r Runs) ReadFile(ctx context.Context, id, path string) (journal.File, error) {
+	return runstore.ReadFile(ctx, r.store, id, path)
+}
+
+// Delete deletes a finished Run, and records by as the actor in the audit log.
+func (r Runs) Delete(ctx context.Context, id, by string) error {
+	return runstore.Delete(ctx, r.store, *r.features, r.features.Admin, messages.Scope{Tenant: admin.Platform, Principal: by}, id)
 }

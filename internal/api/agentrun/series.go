@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
@@ -91,5 +92,20 @@ func (s Service) EndSeries(ctx context.Context, id string, owner messages.Scope)
 	if err := s.CheckRole(waitkind.Cancel, owner); err != nil {
 		return err
 	}
-	return runstore.EndSeries(ctx, s.Engine.Store, id)
+	return s.Runs().EndSeries(ctx, id)
+}
+
+// Series returns the approvals that cover the next calls of a Run, or of its follow-up once it has finished. Without an
+// engine the rules are unknown, so it also returns a series that they no longer permit.
+func (r Runs) Series(ctx context.Context, id string) ([]journal.Series, error) {
+	var rules func(tenant string) gate.Rules
+	if r.engine != nil {
+		rules = r.engine.Gate
+	}
+	return runstore.ReadSeries(ctx, r.store, id, rules)
+}
+
+// EndSeries ends the series of a Run and of its conversation's newest Run.
+func (r Runs) EndSeries(ctx context.Context, id string) error {
+	return runstore.EndSeries(ctx, r.store, id)
 }

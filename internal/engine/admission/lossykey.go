@@ -16,9 +16,6 @@ func LossyRunID(scope messages.Scope, key string) string {
 
 // findLossy keeps a job with a binary key from running again after an upgrade. If 0.10.0 has stored the same request
 // under its [LossyRunID], findLossy sets c.ID to that ID, so that the write finds the Run as it does for any repeat.
-//
-// The Spec may have been edited since then. That does not make the request a new job, so the Version is not compared
-// here. The write then reports the key as reused, as it does for a valid key.
 func (a *Admitter) findLossy(ctx context.Context, c *Checked) error {
 	if c.Position.ID != "" {
 		return nil

@@ -22,13 +22,18 @@ import (
 )
 
 // matches reports whether a stored Run, given by its first entry, was started by the same request as c. It compares the
-// Version, Scope, preceding Run, message and options.
+// Spec, Scope, preceding Run, message and options.
+//
+// A new Version of the Spec may have been published between a request and its repeat. That is not the caller's mistake, so
+// the Versions may differ, unless they are drafts, which the request itself contains.
 func (c *Checked) matches(stored *journal.RunStarted) bool {
-	return stored.Version == c.Version.Hash() && stored.TimeZone == c.zone() && c.matchesInAnyVersion(stored)
+	if stored.Version != c.Version.Hash() {
+		return !stored.Draft && c.matchesInAnyVersion(stored)
+	}
+	return stored.TimeZone == c.zone() && c.matchesInAnyVersion(stored)
 }
 
-// matchesInAnyVersion is like [Checked.matches], but accepts another Version of the Spec. It also ignores the recorded
-// time zone, which depends on the Version.
+// matchesInAnyVersion is the part of [Checked.matches] that ignores the Version, and the recorded time zone, which depends on it.
 func (c *Checked) matchesInAnyVersion(stored *journal.RunStarted) bool {
 	sameAgent := stored.Spec == c.Version.Name() && stored.Draft == (c.Draft != nil)
 	samePlace := stored.Scope == c.Scope && stored.Follows == c.Follows && stored.Retries == c.retry.runID

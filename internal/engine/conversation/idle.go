@@ -25,7 +25,7 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 	)
 	err := parallel.Do(
 		func() (err error) {
-			state, err = d.Load(ctx, d.Scope, d.Conversation, last)
+			state, err = d.Admission.Load(ctx, d.Scope, d.Conversation, last)
 			if errors.Is(err, runlog.ErrUnknownRun) || errors.Is(err, runlog.ErrTooLarge) {
 				return nil // the message may belong elsewhere; if it does not, deliver reports the error
 			}

@@ -20,7 +20,7 @@ func TestIsolation_MessageReachesOnlyTheSendersRuns(t *testing.T) {
 	testfail.On(t, store.Append(ctx, "run_1", 0, runstore.Numbered("run_1", 0, time.Now(), started)))
 	runs, err := store.Search(ctx, journal.Filter{})
 	testfail.On(t, err)
-	service := &Service{Admitter: &admission.Admitter{Store: store, Features: storeext.Resolve(store)}}
+	service := &Service{Store: store, Features: storeext.Resolve(store)}
 	for scope, want := range map[messages.Scope]bool{
 		{Tenant: "acme", Principal: "ann"}:   true,
 		{Tenant: "acme", Principal: "bob"}:   false,

@@ -12,7 +12,7 @@ import (
 // has created that Run first, StartThread stores nothing and returns the zero Delivery. It writes no note for the
 // idempotency key, so the caller must recognize a repeated message itself.
 func (s *Service) StartThread(ctx context.Context, m Message) (Delivery, error) {
-	ctx, done := s.Memory.Ensure(ctx, m.Scope.Tenant)
+	ctx, done := s.MemoryBudget.Ensure(ctx, m.Scope.Tenant)
 	defer done()
 	m.Conversation = ThreadID(m.Scope, m.Version.Name(), m.Thread)
 	d := &delivery{Service: s, Message: m}

@@ -65,7 +65,7 @@ func TestImport_LabelsTheConversation(t *testing.T) {
 
 func TestClientTool_SuspendsAndLabels(t *testing.T) {
 	durable(t, denyPayIfLabelled, func(f *conversationFixture) {
-		ctx, service := f.t.Context(), bridge.Engine(f.Runtime)
+		ctx, service := f.t.Context(), bridge.Engine(f.Runtime).Conversations
 		go func() { _ = f.Serve(ctx) }()
 		request := admission.Request{Scope: harness.Acme, Version: f.version, Input: "call client__locate", ClientTools: []journal.ClientTool{{Name: "locate"}}}
 		delivered, err := service.Send(ctx, conversation.Message{Request: request})
@@ -74,7 +74,7 @@ func TestClientTool_SuspendsAndLabels(t *testing.T) {
 		}
 		wait := f.expect(delivered.RunID, psych.StateSuspended, "").Waits[0]
 		returned := agentrun.Decision{Action: waitkind.Return, CallID: wait.CallID, Result: "Oslo"}
-		if err := agentrun.NewRecorder(bridge.Engine(f.Runtime), "ann").Record(ctx, delivered.RunID, returned); err != nil || !wait.ForClient() {
+		if err := agentrun.RunsOf(bridge.Engine(f.Runtime)).Recorder("ann").Record(ctx, delivered.RunID, returned); err != nil || !wait.ForClient() {
 			f.t.Fatalf("wait = %+v, %v", wait, err)
 		}
 		f.expect(delivered.RunID, journal.StateCompleted, "call client__locate,Oslo")

@@ -125,9 +125,9 @@ func TestDelete_DoesNotFreeRunID(t *testing.T) {
 		close(f.model.release)
 		thread := func(message conversation.Message) string {
 			message.Scope, message.Version, message.Input = harness.Acme, f.version, "b"
-			delivered, err := bridge.Engine(f.Runtime).Send(f.t.Context(), message)
+			delivered, err := bridge.Engine(f.Runtime).Conversations.Send(f.t.Context(), message)
 			f.check(err)
-			if newest, err := bridge.Engine(f.Runtime).Newest(f.t.Context(), harness.Acme, delivered.Conversation); newest == nil || newest.RunID != delivered.RunID {
+			if newest, err := bridge.Engine(f.Runtime).Conversations.Newest(f.t.Context(), harness.Acme, delivered.Conversation); newest == nil || newest.RunID != delivered.RunID {
 				f.t.Errorf("the conversation ends with %+v, %v", newest, err)
 			}
 			_, err = f.Resume(f.t.Context(), delivered.RunID)

@@ -234,7 +234,7 @@ func TestThread_IsCreatedOnceAndBranches(t *testing.T) {
 	durable(t, nil, func(f *conversationFixture) {
 		go func() { _ = f.Serve(f.t.Context()) }()
 		send := func(input string, branch bool, follows string) conversation.Delivery {
-			delivered, err := bridge.Engine(f.Runtime).Send(f.t.Context(), conversation.Message{Thread: "t", Branch: branch, Request: admission.Request{
+			delivered, err := bridge.Engine(f.Runtime).Conversations.Send(f.t.Context(), conversation.Message{Thread: "t", Branch: branch, Request: admission.Request{
 				Scope: harness.Acme, Version: f.version, Input: input, Key: input, Follows: follows, Imported: []model.Message{{Role: model.RoleUser, Text: "old"}},
 			}})
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
@@ -86,7 +87,7 @@ func TestPostgres_DeliversMessagesAcrossNodes(t *testing.T) {
 
 	for _, f := range []*conversationFixture{a, b} { // a serving process executes a Run as it admits it
 		go func() { _ = f.Serve(t.Context()) }()
-		harness.WaitFor(t, f.Serving)
+		harness.WaitFor(t, bridge.Engine(f.Runtime).Serving)
 	}
 	a.expectDeliveredOnce(b.Runtime)
 

@@ -190,7 +190,7 @@ func TestOrder_AClientsToolKeepsItsSpelling(t *testing.T) {
 	go func() { _ = runtime.Serve(ctx) }()
 	version := harness.Agent(t, func(s *spec.Spec) { s.ClientTools = true })
 	send := func(conversationID, input, schema string) string {
-		delivered, err := bridge.Engine(runtime).Send(ctx, conversations.Message{
+		delivered, err := bridge.Engine(runtime).Conversations.Send(ctx, conversations.Message{
 			Conversation: conversationID,
 			Request: admission.Request{
 				Scope:       harness.Acme,
@@ -207,7 +207,7 @@ func TestOrder_AClientsToolKeepsItsSpelling(t *testing.T) {
 	testfail.On(t, err)
 	send(first, "hi", shuffledSchema)
 	returned := agentrun.Decision{Action: waitkind.Return, CallID: waiting.Waits[0].CallID, Result: "ok"}
-	testfail.On(t, agentrun.NewRecorder(bridge.Engine(runtime), "ann").Record(ctx, first, returned))
+	testfail.On(t, agentrun.RunsOf(bridge.Engine(runtime)).Recorder("ann").Record(ctx, first, returned))
 	for i, request := range m.WaitFor(3) {
 		if got := schemaOf(request, "client__grade"); got != writtenSchema {
 			t.Errorf("request %d has %s, want %s", i+1, got, writtenSchema)

@@ -52,7 +52,7 @@ func TestLabels_Attachments(t *testing.T) {
 				later := message
 				later.Attachments = []model.Part{invoice}
 				later.Mode = conversation.Steer
-				_, err := bridge.Engine(n.runtime).Send(ctx, later)
+				_, err := bridge.Engine(n.runtime).Conversations.Send(ctx, later)
 				return "done", err
 			}).ReadOnly()
 			script := &recorder{scripts: map[string][]scripted.Turn{"m": {call("wait", "{}"), call("bank__pay", pay), {Text: "Done."}}}}
@@ -66,7 +66,7 @@ func TestLabels_Attachments(t *testing.T) {
 			if !test.steers {
 				message.Attachments = []model.Part{invoice}
 			}
-			id := must(bridge.Engine(n.runtime).Send(t.Context(), message))(t).RunID
+			id := must(bridge.Engine(n.runtime).Conversations.Send(t.Context(), message))(t).RunID
 			n.wait(n.runtime.Resume(t.Context(), id))
 
 			waits := entries[journal.Suspended](n, id)

@@ -264,7 +264,7 @@ func TestBind_Functions(t *testing.T) {
 		message.Input = harness.Steps("client__orders " + foreignCall)
 		message.Thread = thread
 		message.ClientTools = []journal.ClientTool{{Name: "orders", InputSchema: []byte(crmSchema), ReadOnly: true, Claimable: true}}
-		id := must(engine.Send(t.Context(), message))(t).RunID
+		id := must(engine.Conversations.Send(t.Context(), message))(t).RunID
 		c.wait(c.runtime.Resume(t.Context(), id))
 		callID := only[journal.Suspended](c.node, id).CallID
 		return id, runstore.Claimant{CallID: callID, ID: "p", By: "ann", Checks: runstore.DecisionChecks{Gate: engine.Gate}}

@@ -23,7 +23,7 @@ func TestEval_ReplaysSteeringAndEdits(t *testing.T) {
 	message := conversation.Message{Mode: conversation.Steer}
 	send := func(input string, attachments ...model.Part) {
 		message.Scope, message.Version, message.Input, message.Attachments = harness.Acme, version, input, attachments
-		message.Conversation = must(bridge.Engine(runtime).Send(ctx, message))(t).Conversation
+		message.Conversation = must(bridge.Engine(runtime).Conversations.Send(ctx, message))(t).Conversation
 	}
 	send("Refund order 7")
 	send("Quickly")

@@ -159,7 +159,7 @@ func TestEval_ReproducesRunWithoutSideEffects(t *testing.T) {
 	message.Scope, message.Version, message.Input, message.Instructions = harness.Acme, version, "Go on:\n  now", "Be kind."
 	message.Attachments = []model.Part{{Type: model.PartImage, Data: []byte(png)}}
 	message.ClientTools = []journal.ClientTool{{Name: "show", InputSchema: []byte(`{"type":"object"}`)}}
-	id, runs := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID, runtime.Runs()
+	id, runs := must(bridge.Engine(runtime).Conversations.Send(ctx, message))(t).RunID, runtime.Runs()
 	for {
 		result := must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
 		if result.State != psych.StateSuspended {
@@ -171,7 +171,7 @@ func TestEval_ReproducesRunWithoutSideEffects(t *testing.T) {
 		var err error
 		switch wait := result.Waits[0]; {
 		case wait.ForClient():
-			err = agentrun.NewRecorder(bridge.Engine(runtime), "eval").Record(ctx, id, agentrun.Decision{Action: waitkind.Fail, CallID: wait.CallID, Result: "no screen"})
+			err = agentrun.RunsOf(bridge.Engine(runtime)).Recorder("eval").Record(ctx, id, agentrun.Decision{Action: waitkind.Fail, CallID: wait.CallID, Result: "no screen"})
 		case wait.Reason == journal.ReasonInput:
 			err = runs.Answer(ctx, id, wait.CallID, "eval", eval.TextAnswer("The blue one"))
 		case wait.Name == "crm__drop":

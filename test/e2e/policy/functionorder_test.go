@@ -45,7 +45,7 @@ func (s *till) startBackend(n *node, order spec.CallOrder, turns ...[]string) fu
 		{Name: "find", InputSchema: []byte(`{"type":"object"}`), ReadOnly: true, Claimable: true},
 		{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true},
 	}
-	b := functionRun{node: n, id: must(bridge.Engine(n.runtime).Send(s.t.Context(), message))(s.t).RunID}
+	b := functionRun{node: n, id: must(bridge.Engine(n.runtime).Conversations.Send(s.t.Context(), message))(s.t).RunID}
 	b.resume()
 	return b
 }

@@ -49,7 +49,7 @@ func TestFunctions_BringLabelsAndAreReplayed(t *testing.T) {
 		{Name: "find", InputSchema: []byte(`{"type":"object"}`), ReadOnly: true, Claimable: true},
 		{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true},
 	}
-	id := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID
+	id := must(bridge.Engine(runtime).Conversations.Send(ctx, message))(t).RunID
 	resume := func() psych.Result { return must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t) }
 	execute := func(outcome journal.Outcome) {
 		claimant := claimantOf(runtime, resume().Waits[0].CallID)
@@ -146,7 +146,7 @@ func checkCancelledWrite(t testing.TB, want journal.Outcome, lease time.Duration
 	})
 	message.Input = "Pay"
 	message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
-	id := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID
+	id := must(bridge.Engine(runtime).Conversations.Send(ctx, message))(t).RunID
 	must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
 
 	claimant := claimantOf(runtime, "pay")

@@ -131,7 +131,7 @@ func TestGate_ChecksAnEditWithTheLabelsOfTheRunsClient(t *testing.T) {
 		s := newTill(t, false)
 		rules := largeRefundRules(`"private" in labels`)
 		n := s.start(psych.Options{Store: harness.NewStore(t), Approvals: rules}, rules.Custom...)
-		admitted := must(bridge.Engine(n.runtime).Queue(t.Context(), admission.Request{
+		admitted := must(bridge.Engine(n.runtime).Admission.Admit(t.Context(), admission.Request{
 			Scope:        harness.Acme,
 			Version:      s.version,
 			Input:        inTurns(refundOf(7), refundOf(7)),

@@ -51,7 +51,7 @@ func sendToModel(ctx context.Context, x *trial, turns [][]string) {
 	message.Input = harness.Script(turns...)
 	message.Conversation = x.conversation
 	message.ClientTools = x.clientTools
-	delivered := must(bridge.Engine(x.runtime).Send(x.t.Context(), message))(x.t)
+	delivered := must(bridge.Engine(x.runtime).Conversations.Send(x.t.Context(), message))(x.t)
 	x.conversation = delivered.Conversation
 	id := delivered.RunID
 

@@ -32,7 +32,7 @@ func TestFunctions_HoldOnlyTheEqualRepeatOfALostWrite(t *testing.T) {
 				{Name: "find", InputSchema: []byte(`{"type":"object"}`), ReadOnly: true, Claimable: true},
 				{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true},
 			}
-			return n.wait(n.runtime.Resume(t.Context(), must(bridge.Engine(n.runtime).Send(t.Context(), message))(t).RunID))
+			return n.wait(n.runtime.Resume(t.Context(), must(bridge.Engine(n.runtime).Conversations.Send(t.Context(), message))(t).RunID))
 		}
 		execute := func(id string, outcome journal.Outcome) {
 			t.Helper()

@@ -212,7 +212,7 @@ func TestSpecs_RefusesAClaimAndKeepsAClaimedResult(t *testing.T) {
 	message.Input = harness.Script([]string{`client__pay {"n":1}`, `client__pay {"n":2}`})
 	message.Thread = "t"
 	message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
-	id := must(bridge.Engine(p.runtime).Send(t.Context(), message))(t).RunID
+	id := must(bridge.Engine(p.runtime).Conversations.Send(t.Context(), message))(t).RunID
 	p.wait(p.runtime.Resume(t.Context(), id))
 	waits := entries[journal.Suspended](p.node, id)
 	send := func(route string, call int, more string) response {
@@ -242,11 +242,11 @@ func TestSpecs_StopsAQueuedMessage(t *testing.T) {
 	message.Scope = harness.Acme
 	message.Thread = "t"
 	message.Version, message.Input = c.script("direct", "refund", acmeCall)
-	first := must(bridge.Engine(c.runtime).Send(t.Context(), message))(t).RunID
+	first := must(bridge.Engine(c.runtime).Conversations.Send(t.Context(), message))(t).RunID
 	c.wait(c.runtime.Resume(t.Context(), first))
 	message.Input = "And another."
 	message.Mode = conversation.Queue
-	second := must(bridge.Engine(c.runtime).Send(t.Context(), message))(t).RunID
+	second := must(bridge.Engine(c.runtime).Conversations.Send(t.Context(), message))(t).RunID
 	if second == first {
 		t.Fatal("the message was not queued")
 	}

@@ -286,7 +286,7 @@ func TestSteer_RefusesTheClaimOfAClientsWrite(t *testing.T) {
 			{Name: "find", InputSchema: []byte(`{"type":"object"}`), ReadOnly: true, Claimable: true},
 			{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true},
 		}
-		id := must(bridge.Engine(n.runtime).Send(t.Context(), message))(t).RunID
+		id := must(bridge.Engine(n.runtime).Conversations.Send(t.Context(), message))(t).RunID
 		waits := must(must(n.runtime.Resume(t.Context(), id))(t).Wait(t.Context()))(t).Waits
 		slices.SortFunc(waits, func(a, b journal.Suspended) int { return strings.Compare(a.Name, b.Name) })
 		find, started, unclaimed := waits[0].CallID, waits[1].CallID, waits[2].CallID

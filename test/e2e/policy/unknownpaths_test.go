@@ -81,7 +81,7 @@ func TestUnknown_PassesBetweenTheConversationsOfAThread(t *testing.T) {
 			message.Scope = harness.Acme
 			message.Version = s.version
 			message.Input = input
-			id := must(bridge.Engine(n.runtime).Send(t.Context(), message))(t).RunID
+			id := must(bridge.Engine(n.runtime).Conversations.Send(t.Context(), message))(t).RunID
 			return n.wait(n.runtime.Resume(t.Context(), id))
 		}
 		send("chat", "original", inTurns(lostRefund))

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -115,6 +116,8 @@ type failoverCase struct {
 	after func(*survivor)
 }
 
+func (s *survivor) lostRecords() int64 { return bridge.Engine(s.Runtime).Commits.Lost() }
+
 func (s *survivor) must(err error) {
 	s.t.Helper()
 	if err != nil {
@@ -148,7 +151,7 @@ func reachFailover(s *survivor) { s.reach('>') }
 func (s *survivor) awaitLoss(action string) {
 	s.t.Helper()
 	harness.Eventually(s.t, "the log of a loss with the action "+action, func() bool {
-		return s.LostRecords() > 0 && s.logs.FilterField(zap.String("run", s.run.ID())).FilterField(zap.String("action", action)).Len() == 1
+		return s.lostRecords() > 0 && s.logs.FilterField(zap.String("run", s.run.ID())).FilterField(zap.String("action", action)).Len() == 1
 	})
 }
 
@@ -264,8 +267,8 @@ var failoverCases = map[string]failoverCase{
 		},
 		after: func(s *survivor) {
 			s.wait(s.start("stop"), journal.StateCompleted) // it waits for the check
-			if len(s.records()) > 0 || s.LostRecords() > 0 {
-				s.t.Errorf("a deleted run has %d records, and %d count as lost", len(s.records()), s.LostRecords())
+			if len(s.records()) > 0 || s.lostRecords() > 0 {
+				s.t.Errorf("a deleted run has %d records, and %d count as lost", len(s.records()), s.lostRecords())
 			}
 			again, err := s.Start(s.t.Context(), harness.Acme, s.version, "stop", psych.Key("order 7"))
 			s.must(err)
@@ -283,8 +286,8 @@ var failoverCases = map[string]failoverCase{
 		},
 		after: func(s *survivor) {
 			s.awaitLoss("none")
-			if records := s.records(); records[len(records)-1].Entry != (journal.RunContinued{Owner: "other"}) || s.LostRecords() != 4 {
-				s.t.Errorf("the log ends with %+v, and %d records count as lost", records[len(records)-1], s.LostRecords())
+			if records := s.records(); records[len(records)-1].Entry != (journal.RunContinued{Owner: "other"}) || s.lostRecords() != 4 {
+				s.t.Errorf("the log ends with %+v, and %d records count as lost", records[len(records)-1], s.lostRecords())
 			}
 			s.expectWrites(1)
 		},

@@ -62,8 +62,8 @@ func TestSwitchover_LeavesTheDemotedServer(t *testing.T) {
 	harness.Eventually(t, "both processes listen on the new server", func() bool {
 		return standby.Count("postgres", sessions+` AND query = 'LISTEN psych_runs'`) == 2
 	})
-	if s.LostRecords() > 0 {
-		t.Errorf("%d records count as lost", s.LostRecords())
+	if s.lostRecords() > 0 {
+		t.Errorf("%d records count as lost", s.lostRecords())
 	}
 
 	// A stale DNS answer leads a new connection back to the old server.

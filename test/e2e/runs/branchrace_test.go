@@ -19,16 +19,16 @@ func TestBranch_RejectsAnEditThatHasNotSeenTheNewestRun(t *testing.T) {
 		d := newHandleDesk(t, psych.Options{})
 		id, _, _ := d.run(d.runtime.As(harness.Acme), "hello")
 		engine := bridge.Engine(d.runtime)
-		seen, err := engine.Resolve(t.Context(), harness.Acme, id)
+		seen, err := engine.Conversations.Resolve(t.Context(), harness.Acme, id)
 		check(t, err)
 		edit := conversation.Message{Conversation: id, Newest: seen, Branch: true}
 		edit.Scope = harness.Acme
 		edit.Version = d.version
 		edit.Input = refundScript
 
-		_, err = engine.Send(t.Context(), edit)
+		_, err = engine.Conversations.Send(t.Context(), edit)
 		check(t, err)
-		if _, err := engine.Send(t.Context(), edit); !errors.Is(err, errcode.RunUnfinished) {
+		if _, err := engine.Conversations.Send(t.Context(), edit); !errors.Is(err, errcode.RunUnfinished) {
 			t.Errorf("the second edit returned %v", err)
 		}
 		if runs := d.settledRuns(); len(runs) != 2 {

@@ -194,14 +194,10 @@ func TestServe_RejectsANegativeLimitThatStartIgnores(t *testing.T) {
 	}
 }
 
-func TestNew_WarnsOfANegativePatience(t *testing.T) {
+func TestNew_RejectsANegativePatience(t *testing.T) {
 	t.Parallel()
-	for patience, want := range map[time.Duration]int{-1: 1, 0: 0, time.Second: 0} {
-		logger, logs := warningLogger()
-		harness.Start(t, psych.Options{Patience: patience, Logger: logger})
-		if got := logs.FilterMessageSnippet("Options.Patience").Len(); got != want {
-			t.Errorf("a Patience of %v logged %d warnings, want %d", patience, got, want)
-		}
+	if _, err := psych.New(psych.Options{Patience: -1}); err == nil || !strings.Contains(err.Error(), "Options.Patience") {
+		t.Errorf("got %v", err)
 	}
 }
 

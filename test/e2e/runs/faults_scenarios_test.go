@@ -9,6 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -254,7 +255,7 @@ var scenarios = []scenario{
 		s.start(faultAnn, nil, "crm__pay")
 		s.checking.Wait()
 		s.await(func() bool {
-			all, err := s.runtime.Held(s.Context())
+			all, err := bridge.Engine(s.runtime).Held(s.Context())
 			return err == nil && len(all) == 0
 		})
 	}},

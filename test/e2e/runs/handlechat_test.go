@@ -8,9 +8,7 @@ import (
 	"io/fs"
 	"strings"
 	"testing"
-
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
+	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
@@ -286,25 +284,40 @@ func TestUser_CannotDeleteWhatThePolicyReservesForAdmins(t *testing.T) {
 	})
 }
 
-func TestAdmit_LogsOnceThatItIgnoresCallbacks(t *testing.T) {
+func TestAdmit_RejectsCallbacks(t *testing.T) {
 	t.Parallel()
-	for _, byHandle := range []bool{true, false} {
-		harness.Virtual(t, func(t testing.TB) {
-			core, logs := observer.New(zap.WarnLevel)
-			d := newHandleDesk(t, psych.Options{Logger: zap.New(core)})
-			onText := []psych.StartOption{psych.OnText(func(string) {})}
-			for i, options := range [][]psych.StartOption{nil, onText, onText} {
-				var err error
-				if byHandle {
-					_, err = d.runtime.As(harness.Acme).Admit(t.Context(), d.version, "hello", options...)
-				} else {
-					_, err = d.runtime.Admit(t.Context(), harness.Acme, d.version, "hello", options...)
-				}
-				check(t, err)
-				if got := logs.FilterMessageSnippet("never calls callbacks").Len(); got != min(i, 1) {
-					t.Errorf("with byHandle %t, the log has %d warnings after call %d", byHandle, got, i+1)
-				}
-			}
-		})
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		d := newHandleDesk(t, psych.Options{})
+		onText := psych.OnText(func(string) {})
+		_, err := d.runtime.As(harness.Acme).Admit(t.Context(), d.version, "hello", onText)
+		wantFailureOf(t, err, failure.KindInvalidArguments)
+		_, err = d.runtime.Admit(t.Context(), harness.Acme, d.version, "hello", onText)
+		wantFailureOf(t, err, failure.KindInvalidArguments)
+		if runs := d.settledRuns(); len(runs) > 0 {
+			t.Errorf("stored %+v", runs)
+		}
+	})
+}
+
+func TestWait_EndsWhenTheRuntimeIsClosed(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), Model: psych.UseModel(harness.ScriptFollower{})})
+		ann := runtime.As(harness.Acme)
+		finished, err := ann.Send(t.Context(), "", harness.Agent(t, nil), "hello")
+		check(t, err)
+		_, err = ann.Wait(t.Context(), finished)
+		check(t, err)
+		queued, err := ann.Admit(t.Context(), harness.Agent(t, nil), "hello") // no process serves
+		check(t, err)
+
+		time.AfterFunc(time.Minute, func() { _ = runtime.Close(t.Context()) })
+		for range 2 { // during Close, and after it
+			_, err = ann.Wait(harness.Timeout(t, time.Hour), queued)
+			wantFailureOf(t, err, failure.KindCancelled)
+		}
+		if result, err := ann.Wait(t.Context(), finished); result.State != journal.StateCompleted {
+			t.Errorf("a finished Run has the state %q, and the error %v", result.State, err)
+		}
+	})
 }

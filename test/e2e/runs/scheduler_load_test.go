@@ -32,7 +32,7 @@ func TestLoad_DoesNotCountARunThatWaitsForAFunction(t *testing.T) {
 		message.Version = harness.Agent(t, func(s *spec.Spec) { s.ClientTools = true })
 		message.Input = "Pay"
 		message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
-		sent, err := bridge.Engine(runtime).Send(t.Context(), message)
+		sent, err := bridge.Engine(runtime).Conversations.Send(t.Context(), message)
 		check(t, err)
 		expect := func(waiting int) {
 			t.Helper()

@@ -100,7 +100,7 @@ func (*scheduleNode) Precheck(context.Context, admission.Request) (admission.Che
 	return admission.Checked{}, nil
 }
 
-func (n *scheduleNode) Queue(ctx context.Context, request admission.Request) (admission.Result, error) {
+func (n *scheduleNode) Admit(ctx context.Context, request admission.Request) (admission.Result, error) {
 	time.Sleep(n.admitTime)
 	id := request.Position.ID
 	return admission.Result{ID: id}, n.write(func() error {

@@ -9,7 +9,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -47,7 +48,12 @@ func TestMissingModelHost_FailsOnlyFirstTurnAtTerminal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
 				options := psych.Options{Model: psych.UseModel(&unresolvedModel{lookup: test.lookup, failing: test.failing}), Store: harness.NewStore(t)}
-				runtime := harness.Start(t, testhook.With(options, testhook.Settings{AtTerminal: test.atTerminal}))
+				runtime := harness.StartWith(t, options, func(options psych.Options) (*psych.Runtime, error) {
+					config := bridge.Config(options)
+					config.AtTerminal = test.atTerminal
+					built, err := engine.New(config)
+					return bridge.Runtime(built).(*psych.Runtime), err
+				})
 				run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, func(s *spec.Spec) { s.Files = true }), "go")
 				if err != nil {
 					t.Fatal(err)

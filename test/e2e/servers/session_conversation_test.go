@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
@@ -178,7 +179,7 @@ func TestConversationSession_IsPerRunForSubAgentsAndClients(t *testing.T) {
 		sameSession(t, "a client's second call", call("one"), kept)
 		time.Sleep(time.Second)
 		server.expectEnded(t, "after a call without a session", single, true)
-		u.runtime.EndSession(t.Context(), ann, u.version, "one")
+		bridge.Engine(u.runtime).EndSession(t.Context(), ann, u.version, "one")
 		time.Sleep(time.Second)
 		server.expectEnded(t, "after the client has left", kept, true)
 	})

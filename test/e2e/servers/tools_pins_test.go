@@ -15,6 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -96,8 +97,8 @@ func TestPins_WithholdChangesFromEveryEntryPoint(t *testing.T) {
 					t.Errorf("preload %t: the model received %s", preload, request)
 				}
 			}
-			if logs.FilterMessageSnippet("withheld").Len() != 1 || runtime.ToolChanges().Withheld != 4 {
-				t.Errorf("logs %v, counts %+v", logs.All(), runtime.ToolChanges())
+			if logs.FilterMessageSnippet("withheld").Len() != 1 || bridge.Engine(runtime).Targets.Pins.Withheld() != 4 {
+				t.Errorf("logs %v, counts %+v", logs.All(), bridge.Engine(runtime).Targets.Pins.Withheld())
 			}
 			tools, err := runtime.Tools(t.Context(), harness.Acme, version)
 			want := narrow.Explained{Name: "s__b", Server: "s", Tool: "b", Class: "read-only", ExcludedBy: narrow.PlanePins, Why: "changed since it was pinned: description"}
@@ -177,8 +178,8 @@ func TestRelabel_IsAuditedAfterRestart(t *testing.T) {
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Store: store})
 		countTools(t, runtime, harness.Acme, harness.Agent(t, nil, spec.Server{Name: "s", URL: server.URL()}), "")
 		records, err := store.(journal.AdminStore).AuditRecords(t.Context(), "acme", math.MaxInt64, 10)
-		if err != nil || int64(len(records)) != want || runtime.ToolChanges().Relabeled != want {
-			t.Errorf("got %+v and %+v, error %v", records, runtime.ToolChanges(), err)
+		if err != nil || int64(len(records)) != want || bridge.Engine(runtime).Targets.Classes.Count() != want {
+			t.Errorf("got %+v and %+v, error %v", records, bridge.Engine(runtime).Targets.Classes.Count(), err)
 		}
 		refund.Annotations = `{"readOnlyHint":true}`
 	}
