@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	identityGuide = "docs/guides/identity.md"
+	identityGuide = "examples/identity/README.md"
 	oldTokenKey   = "q3Zr8Lw0v1XkT7bN5mHc2YfJ9dGs4PaE6uRi+oWx/Ck="
 	newTokenKey   = "Vb7n0Qe2Kx9Ls4Td1Mz8Hy3Rc6Jw5Fg+Ua/oPiNlE0A="
 )

@@ -15,9 +15,7 @@ import (
 func TestDocs_ExtendedCommandRuns(t *testing.T) {
 	t.Parallel()
 	guide, source := harness.ReadFile(t, "docs/guides/go-tools.md"), harness.ReadFile(t, "examples/command/main.go")
-	if !strings.HasSuffix(source, "\n"+harness.Fenced(guide, "go")[0]) {
-		t.Error("the guide's first program differs from examples/command/main.go")
-	}
+	checkExcerpt(t, harness.Fenced(guide, "go")[0], source)
 	dir := newModule(t, source)
 	for _, name := range []string{"agent.yaml", "runtime.yaml", "script.yaml"} {
 		text := harness.ReadFile(t, filepath.Join("examples/command", name))
@@ -29,10 +27,7 @@ func TestDocs_ExtendedCommandRuns(t *testing.T) {
 		}
 	}
 	out := run(t, dir, "set -e\nexport GOFLAGS=\"$(go env GOFLAGS) -ldflags=-s\"\n"+strings.Join(harness.Fenced(guide, "sh"), ""))
-	// Only IDs, hashes and durations differ between executions.
-	varying := regexp.MustCompile(`run_\w+|\b[0-9a-f]{12,}\b|\d+(\.\d+)? ?m?s\b|\s+`)
-	shown := harness.Fenced(guide, "text")[0]
-	if !strings.Contains(varying.ReplaceAllString(out, ""), varying.ReplaceAllString(shown, "")) {
-		t.Errorf("printed:\n%s\nwant:\n%s", out, shown)
-	}
+	// Only durations differ between executions.
+	varying := regexp.MustCompile(`\d+(\.\d+)? ?m?s\b|[ \t]+`)
+	checkExcerpt(t, varying.ReplaceAllString(harness.Fenced(guide, "text")[0], ""), varying.ReplaceAllString(out, ""))
 }

@@ -142,7 +142,7 @@ func main() { embed(context.Background()) }
 }
 
 func TestDocs_ClusterCodeBuildsInSeparateModule(t *testing.T) {
-	blocks := harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "go")
+	blocks := harness.Fenced(harness.ReadFile(t, "examples/cluster/README.md"), "go")
 	if len(blocks) != 1 {
 		t.Fatalf("the document has %d code blocks", len(blocks))
 	}

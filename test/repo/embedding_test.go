@@ -34,9 +34,27 @@ func mustReplace(t *testing.T, text, old, replacement string) string {
 	return strings.Replace(text, old, replacement, 1)
 }
 
+// checkExcerpt checks that whole has each line of excerpt, in the same order. It ignores indentation, and a line "…".
+func checkExcerpt(t *testing.T, excerpt, whole string) {
+	t.Helper()
+	rest := whole
+	for line := range strings.Lines(excerpt) {
+		line = strings.TrimSpace(line)
+		if line == "…" {
+			continue
+		}
+		_, after, found := strings.Cut(rest, line)
+		if !found {
+			t.Errorf("the guide shows %q, which is missing or out of order in:\n%s", line, whole)
+			return
+		}
+		rest = after
+	}
+}
+
 func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	t.Parallel()
-	guide := harness.ReadFile(t, "docs/guides/embedding.md")
+	guide := harness.ReadFile(t, "examples/tickets/README.md")
 	shop := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	model := mcptest.NewModel(t,
 		mcptest.Ask(mcptest.ModelCall{Name: "shop__find", Arguments: `{}`}),
@@ -44,6 +62,7 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 		mcptest.Say("Order 7 is refunded."))
 
 	source := harness.Fenced(guide, "go")[0]
+	checkExcerpt(t, harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "go stream")[0], source)
 	source = mustReplace(t, source, "https://api.openai.com/v1", model.URL())
 	source = mustReplace(t, source, "https://shop.example.com/mcp", shop.URL())
 	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")

@@ -3,6 +3,7 @@ package cli
 import (
 	"flag"
 	"fmt"
+	"go/token"
 	"os"
 	"regexp"
 	"slices"
@@ -76,11 +77,12 @@ func markdownTable(heading string, columns []string, rows [][]string) string {
 	return table.String()
 }
 
-// actorMessageTable returns a table of the messages on which a fault plan can act, for each kind of actor.
+// actorMessageTable returns a table of the exported messages on which a fault plan can act, for each kind of actor.
 func actorMessageTable(t *testing.T) string {
 	var rows [][]string
 	for _, kind := range faults.Actors {
-		rows = append(rows, []string{"`" + kind + "`", "`" + strings.Join(actormessages.Of(t, kind), "` `") + "`"})
+		exported := slices.DeleteFunc(actormessages.Of(t, kind), func(name string) bool { return !token.IsExported(name) })
+		rows = append(rows, []string{"`" + kind + "`", "`" + strings.Join(exported, "` `") + "`"})
 	}
 	return markdownTable("", []string{"Actor", "Messages"}, rows)
 }
