@@ -19,7 +19,7 @@ func TestDocs_TwoNodesRunOnOneMachine(t *testing.T) {
 	for _, port := range []string{"8081", "8082", "7701", "7702", "7711", "7712"} {
 		replacements = append(replacements, port, fmt.Sprint(testenv.ReservePort(t, "127.0.0.1").Port()))
 	}
-	steps := strings.Join(harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "sh local"), "")
+	steps := strings.Join(harness.Fenced(harness.ReadFile(t, "examples/cluster/README.md"), "sh local"), "")
 	script := withRuntime(t) + fmt.Sprintf("export DATABASE_URL=%s OPENAI_BASE_URL=%s OPENAI_API_KEY=key-of-the-test\n",
 		shellQuote(postgrestest.Start(t).Database()), mcptest.NewModel(t, mcptest.Say("Many things.")).URL())
 	script += "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n" + strings.NewReplacer(replacements...).Replace(steps)

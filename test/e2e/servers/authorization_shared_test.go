@@ -26,7 +26,7 @@ func TestRecipes_TenantSharesOneLogin(t *testing.T) {
 	front := httptest.NewUnstartedServer(nil)
 	t.Cleanup(front.Close)
 	local := strings.NewReplacer("https://mcp.notion.com/mcp", notion.URL(), "https://agents.example.com", "http://"+front.Listener.Addr().String())
-	blocks := harness.Fenced(local.Replace(harness.ReadSection(t, "docs/guides/authorization.md", "Share one login with a tenant")), "yaml")
+	blocks := harness.Fenced(local.Replace(harness.ReadFile(t, "examples/shared-login/README.md")), "yaml")
 	versions := map[string]spec.Version{}
 	for _, block := range blocks[:2] {
 		version, err := spec.Parse("authorization.md", []byte(block))
