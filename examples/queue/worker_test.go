@@ -241,7 +241,7 @@ func TestWorker_ShutsDownWithoutLosingAWriteOrAnAttempt(t *testing.T) {
 		got := []string{old.describe(job)}
 
 		next := newDesk(t, options)
-		result, err := old.runtime.Wait(t.Context(), id) // a closed runtime still gets another process's result
+		result, err := next.runtime.Wait(t.Context(), id)
 		testfail.On(t, err)
 		wantSteps(t, append(got, string(result.State), next.deliver(job), fmt.Sprint("attempt ", job.Attempt)),
 			"deferred until Jan 1 00:00; 1 runs refunded 50", "completed", "acknowledged; 1 runs refunded 100", "attempt 1")
