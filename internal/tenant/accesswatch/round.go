@@ -12,6 +12,10 @@ import (
 // before the results of the previous one are too old for a delta.
 const roundInterval = checkReuse * 9 / 10
 
+// maxQuickCheck is the longest duration of a check that is worth making in a round. A longer one probably waits for the
+// network. It would make the round late for the other requests, which would then be checked twice.
+const maxQuickCheck = 2 * time.Millisecond
+
 // rounds checks the requests that are streaming deltas, all in one goroutine and once per roundInterval. A check that is
 // made alone costs several times as much, because it wakes threads and finds the processor's caches cold.
 //
@@ -31,20 +35,30 @@ type member struct {
 	admission *admission
 }
 
-// join adds a request to the next round, and starts that if it is due. It does not wait for the round.
+// join is called for each delta. It adds the request to the next round, and starts that if it is due. It does not wait for
+// the round.
+//
+// If a request's deltas are far apart, a round's result would expire before the next one. Such a request checks itself, and
+// so does one whose last check was slow.
 func (r *rounds) join(w *watch, a *admission) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	now := time.Now()
+	isFrequent := now.Sub(a.deltaAt) < roundInterval
+	a.deltaAt = now
+	if !isFrequent || a.isSlow.Load() {
+		return
+	}
 	if !a.inNextRound {
 		a.inNextRound = true
 		r.next = append(r.next, member{w, a})
 	}
 	// A request that streams alone gains nothing from another goroutine.
-	if r.running || len(r.next) == 1 || time.Since(r.startedAt) < roundInterval {
+	if r.running || len(r.next) == 1 || now.Sub(r.startedAt) < roundInterval {
 		return
 	}
 	r.running = true
-	r.startedAt = time.Now()
+	r.startedAt = now
 	for _, m := range r.next {
 		m.admission.inNextRound = false
 	}
@@ -79,7 +93,7 @@ func (r *rounds) run(members []member) {
 
 // check makes one attempt, and ends the request if it has lost access. It leaves other errors to the request's own check.
 func (m member) check(now time.Time) {
-	if !m.isWatched() {
+	if !m.isWatched() || m.admission.isSlow.Load() {
 		return
 	}
 	err := m.admission.recheck(m.admission.request)

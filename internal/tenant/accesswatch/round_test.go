@@ -23,9 +23,9 @@ type stream struct {
 	writing   atomic.Bool
 }
 
-// streamDeltas runs ten requests of one authority. Each writes a delta every 25 ms for the given duration, or until a write
-// fails. recheck decides about each check of a request after its admission.
-func streamDeltas(t *testing.T, duration time.Duration, recheck func(number int, at time.Duration) error) []stream {
+// streamDeltas runs ten requests of one authority. Each writes a delta per interval for the given duration, or until a
+// write fails. recheck decides about each check of a request after its admission.
+func streamDeltas(t *testing.T, duration, interval time.Duration, recheck func(number int, at time.Duration) error) []stream {
 	streams := make([]stream, 10)
 	start := time.Now()
 	authority := &accesswatch.Authority{
@@ -49,7 +49,7 @@ func streamDeltas(t *testing.T, duration time.Duration, recheck func(number int,
 			if _, err := authority.Admit(r); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(time.Duration(number) * 2500 * time.Microsecond)
+			time.Sleep(time.Duration(number) * interval / 10)
 			for time.Since(start) < duration {
 				began := time.Now()
 				s.writing.Store(true)
@@ -60,7 +60,7 @@ func streamDeltas(t *testing.T, duration time.Duration, recheck func(number int,
 				}
 				s.lastSent = began.Sub(start)
 				s.longestWrite = max(s.longestWrite, time.Since(began))
-				time.Sleep(25 * time.Millisecond)
+				time.Sleep(interval)
 			}
 		}))
 		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprint("/", number), nil)
@@ -73,7 +73,7 @@ func streamDeltas(t *testing.T, duration time.Duration, recheck func(number int,
 func TestWriteDelta_DoesNotWaitForChecksBesideOtherStreams(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var checks atomic.Int64
-		streams := streamDeltas(t, 10*time.Second, func(int, time.Duration) error {
+		streams := streamDeltas(t, 10*time.Second, 25*time.Millisecond, func(int, time.Duration) error {
 			checks.Add(1)
 			return nil
 		})
@@ -84,6 +84,45 @@ func TestWriteDelta_DoesNotWaitForChecksBesideOtherStreams(t *testing.T) {
 		}
 		if own > 140 || checks.Load() > 1250 {
 			t.Errorf("%d of %d checks were made during a write", own, checks.Load())
+		}
+	})
+}
+
+// A model with four deltas per second is too slow for a delta to reuse any check, so a round would only add to them.
+func TestWriteDelta_ChecksASlowStreamOncePerDelta(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		var checks atomic.Int64
+		streams := streamDeltas(t, 10*time.Second, 250*time.Millisecond, func(int, time.Duration) error {
+			checks.Add(1)
+			return nil
+		})
+		const deltas, polls = 40, 10
+		if limit := int64(len(streams) * (deltas + polls)); checks.Load() > limit {
+			t.Errorf("%d checks, want at most %d", checks.Load(), limit)
+		}
+	})
+}
+
+// An authenticator that calls an identity provider gets no more requests than if each stream were alone.
+func TestWriteDelta_AddsNoChecksOfASlowAuthenticator(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		const duration = 900 * time.Millisecond // virtual time stops if a poll waits for the mutex of a slow check
+		var mu sync.Mutex
+		previous := map[int]time.Duration{}
+		early := 0
+		streamDeltas(t, duration, 25*time.Millisecond, func(number int, at time.Duration) error {
+			mu.Lock()
+			// The first checks reveal that the authenticator is slow.
+			if at > 300*time.Millisecond && at-previous[number] < 100*time.Millisecond {
+				early++
+			}
+			previous[number] = at
+			mu.Unlock()
+			time.Sleep(20 * time.Millisecond)
+			return nil
+		})
+		if early > 0 {
+			t.Errorf("%d checks started less than 100 ms after the request's previous one", early)
 		}
 	})
 }
@@ -99,7 +138,7 @@ func TestWriteDelta_SendsAtMost100msAfterRevocationBesideOtherStreams(t *testing
 	} {
 		for revokedAt := 400 * time.Millisecond; revokedAt < 550*time.Millisecond; revokedAt += 13 * time.Millisecond {
 			testenv.Bubble(t, func(t *testing.T) {
-				streams := streamDeltas(t, duration, func(number int, at time.Duration) error {
+				streams := streamDeltas(t, duration, 25*time.Millisecond, func(number int, at time.Duration) error {
 					switch {
 					case number == 0 && at > 300*time.Millisecond:
 						return neighbour(at)
