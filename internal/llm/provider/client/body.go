@@ -60,7 +60,9 @@ func (b body) open() io.Reader {
 		readers = append(readers, bytes.NewReader(b.text[start:s.at]), data)
 		start = s.at
 	}
-	return io.MultiReader(append(readers, bytes.NewReader(b.text[start:]))...)
+	// After sending a body, net/http copies its rest to check that there is none. The method WriteTo of a MultiReader would
+	// allocate 32 KiB for that, so the struct hides it.
+	return struct{ io.Reader }{io.MultiReader(append(readers, bytes.NewReader(b.text[start:]))...)}
 }
 
 // maxHeldBody is the size of the largest body that stays in memory while its response streams. net/http can send such a
