@@ -61,20 +61,11 @@ func complexRule(_ testing.TB, s *sharedNode) tenantRequest {
 
 // longAllowList publishes a Spec whose sub-agent has 20,000 names in allow.
 func longAllowList(t testing.TB, s *sharedNode) tenantRequest {
-	var own, public []string
-	for i := range sized(20, 20_000) {
-		own, public = append(own, fmt.Sprint("t", i)), append(public, fmt.Sprint("s__t", i))
-	}
-	type object = map[string]any
-	definition, err := json.Marshal(object{"name": "long", "model": "m", "agents": []object{{
-		"name": "child", "description": "d", "allow": public,
-		"spec": object{"model": "m", "mcp_servers": []object{{"name": "s", "url": s.toolsURL, "allow": own}}},
-	}}})
-	must(t, err)
-	_, err = s.do(t.Context(), "noisy", http.MethodPut, "/v1/specs/long", string(definition))
+	definition := specAllowing(t, sized(20, 20_000), s.toolsURL)
+	_, err := s.do(t.Context(), "noisy", http.MethodPut, "/v1/specs/long", definition)
 	must(t, err)
 	return func(ctx context.Context, _, _ int) error {
-		_, err := s.do(ctx, "noisy", http.MethodPut, "/v1/specs/long", string(definition), "If-Match", "*")
+		_, err := s.do(ctx, "noisy", http.MethodPut, "/v1/specs/long", definition, "If-Match", "*")
 		return err
 	}
 }
