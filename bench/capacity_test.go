@@ -28,7 +28,7 @@ func measureCapacity(tb testing.TB, _ effort) []row {
 			must(t, err)
 			busy := memoryWhileWaiting(t, s, chats, time.Duration(chats)*time.Second/chatsPerSecond)
 			perChat[i] = (busy.total - idle.total) / float64(chats)
-			details[i] = fmt.Sprintf("%d chats: %.0f MB, and %.0f MB after one chat", chats, busy.total, idle.total)
+			details[i] = fmt.Sprintf("%d chats: %.2f MB each", chats, perChat[i])
 		})
 	}
 	return []row{atMost("Memory per chat at 2,000 concurrent chats, against 200", perChat[1]/perChat[0], 1.1, times).with("%s<br>%s", details[0], details[1])}

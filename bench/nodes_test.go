@@ -39,13 +39,13 @@ func measureNodes(t testing.TB, _ effort) []row {
 	const statements, cpu, databaseCPU = 0, 1, 2
 	return []row{
 		atMost("CPU per chat on three nodes, including the database's, against three separate processes", cluster[cpu]/separate[cpu], 1.2, times).
-			with("%.1f ms against %.1f; the database's part is %.1f ms against %.1f", cluster[cpu], separate[cpu], cluster[databaseCPU], separate[databaseCPU]),
+			with("%.2f times for the database alone", cluster[databaseCPU]/separate[databaseCPU]),
 		atMost("Statements per chat on three nodes, against three separate processes", cluster[statements]/separate[statements], 1.2, times).
 			with("%.0f against %.0f", cluster[statements], separate[statements]),
 		atMost("Statements per chat on three nodes, against one process", cluster[statements]/single[statements], 2.5, times).
 			with("%.0f against %.0f", cluster[statements], single[statements]),
 		atMost("CPU per chat on three nodes, including the database's, against one process", cluster[cpu]/single[cpu], 2.5, times).
-			with("%.1f ms against %.1f; the database's part is %.1f ms against %.1f", cluster[cpu], single[cpu], cluster[databaseCPU], single[databaseCPU]),
+			with("%.2f times for the database alone", cluster[databaseCPU]/single[databaseCPU]),
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/psych-systems/psych-go/bench/internal/page"
 )
 
 // times is the unit of a ratio.
@@ -63,14 +65,24 @@ func (r row) aimingAt(goal float64) row {
 	return r
 }
 
-// String formats the row as Markdown.
-func (r row) String() string {
-	goal := "none |"
-	if r.goal > 0 {
-		goal = "at most " + quantity(r.goal, r.unit) + " | " + verdict(r.value <= r.goal)
+// cells formats the row's values.
+func (r row) cells() page.Row {
+	cells := page.Row{
+		Measurement: r.measure,
+		Result:      quantity(r.value, r.unit),
+		Limit:       r.target,
+		WithinLimit: verdict(r.load <= 1),
+		Details:     r.detail,
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", r.measure, quantity(r.value, r.unit), goal, r.target, verdict(r.load <= 1), r.detail)
+	if r.goal > 0 {
+		cells.Goal = "at most " + quantity(r.goal, r.unit)
+		cells.GoalMet = verdict(r.value <= r.goal)
+	}
+	return cells
 }
+
+// String formats the row as Markdown.
+func (r row) String() string { return r.cells().String() }
 
 func verdict(isMet bool) string {
 	if isMet {
@@ -81,9 +93,9 @@ func verdict(isMet bool) string {
 
 func TestRow_ShowsAMissedGoalWithinItsLimit(t *testing.T) {
 	for want, got := range map[string]row{
-		"| a | 1.44 times | at most 1.0 times | **no** | at most 1.7 times | yes |  |": atMost("a", 1.44, 1.7, times).aimingAt(1),
-		"| b | 1.0 times | at most 1.0 times | yes | at most 1.7 times | yes |  |":     atMost("b", 1, 1.7, times).aimingAt(1),
-		"| c | NaN times | none | | at most 1.7 times | **no** |  |":                   atMost("c", math.NaN(), 1.7, times),
+		"| a | 1.44 times | at most 1.0 times | **no** | at most 1.7 times | yes | |": atMost("a", 1.44, 1.7, times).aimingAt(1),
+		"| b | 1.0 times | at most 1.0 times | yes | at most 1.7 times | yes | |":     atMost("b", 1, 1.7, times).aimingAt(1),
+		"| c | NaN times | none | | at most 1.7 times | **no** | |":                   atMost("c", math.NaN(), 1.7, times),
 	} {
 		if got.String() != want {
 			t.Errorf("got %s, want %s", got, want)

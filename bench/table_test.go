@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/bench/internal/page"
 )
 
-var measuring = flag.Bool("table", false, "measure in full and update docs/internals/performance.md")
+var measuring = flag.Bool("table", false, "measure in full and update README.md and docs/internals/performance.md")
 
 // groups holds the function that measures each group of rows.
 var groups = map[string]func(testing.TB, effort) []row{}
@@ -32,18 +32,18 @@ func TestTable(t *testing.T) {
 	var table strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		t.Run(name, func(t *testing.T) {
-			var lines []string
+			var rows []page.Row
 			for _, one := range groups[name](t, e) {
 				t.Log(one)
-				lines = append(lines, one.String())
+				rows = append(rows, one.cells())
 			}
 			if !*measuring || t.Failed() {
 				return
 			}
-			for _, line := range lines {
-				table.WriteString("| " + name + " " + line + "\n")
+			for _, one := range rows {
+				table.WriteString("| " + name + " " + one.String() + "\n")
 			}
-			if err := page.Update("../docs/internals/performance.md", "README.md", name, lines); err != nil {
+			if err := page.Update("../docs/internals/performance.md", "README.md", name, rows); err != nil {
 				t.Fatal(err)
 			}
 		})

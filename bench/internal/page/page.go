@@ -1,84 +1,92 @@
-// Package page maintains the table of results in docs/internals/performance.md.
+// Package page maintains the tables of results in docs/internals/performance.md and bench/README.md.
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
 
-// Header starts the table. The first cell of each row links to its group's section.
+// Header starts the main page's table of results. The first cell of each row links to its group's section.
 const Header = "| Group | Measurement | Result | Goal | Goal met | Limit for regressions | Within the limit |\n| --- | --- | --- | --- | --- | --- | --- |\n"
 
-// detailsHeader starts the table of details, which ends a group's section.
-const detailsHeader = "| Measurement | Details |\n| --- | --- |\n"
+// One of these headers starts the table that ends a group's section: detailsHeader on the main page, and guardsHeader on the other.
+const (
+	detailsHeader = "| Measurement | Details |\n| --- | --- |\n"
+	guardsHeader  = "| Measurement | Result | Limit for regressions | Within the limit | Details |\n| --- | --- | --- | --- | --- |\n"
+)
 
-// order lists the groups as they appear in the table. What users feel most comes first.
-var order = []string{
-	// How long a user waits.
-	"trips", "neighbours", "ratelimit", "burst",
-	// Whether that gets worse as conversations and stores grow.
-	"long", "growth", "aged", "store",
-	// What a Run costs the operator.
-	"bill", "catalogue", "servers", "nodes", "capacity", "durable", "gateway", "memory",
+// order lists the main page's groups as they appear in its table.
+var order = []string{"bill", "catalogue", "servers"}
+
+// Row holds the cells of one measurement, as Markdown.
+type Row struct {
+	Measurement, Result string
+	// Goal and GoalMet are empty if the project has set no goal.
+	Goal, GoalMet      string
+	Limit, WithinLimit string
+	// Details may have several lines, separated by <br>.
+	Details string
 }
 
-// Update replaces one group's rows in the file tablePath. A row is a Markdown table row without the first cell, and with
-// a further cell of details. A row's details may have several lines, separated by <br>. They go to the section
-// "### GROUP", which is in the same file or in methodsPath.
-func Update(tablePath, methodsPath, group string, rows []string) error {
-	text, err := os.ReadFile(tablePath)
+// String formats the row with all its cells.
+func (r Row) String() string { return strings.TrimSpace(tableLine(append(r.results(), r.Details)...)) }
+
+func (r Row) results() []string {
+	return []string{r.Measurement, r.Result, cmp.Or(r.Goal, "none"), r.GoalMet, r.Limit, r.WithinLimit}
+}
+
+func tableLine(cells ...string) string {
+	var text strings.Builder
+	for _, cell := range cells {
+		text.WriteString(strings.TrimSpace("| "+cell) + " ")
+	}
+	return text.String() + "|\n"
+}
+
+// Update replaces one group's rows on the page that has the section "### GROUP".
+//
+// On the main page, the results go to the table at the top, and the details to the section. The page at guardsPath has the
+// groups that only guard against regressions, each with one table in its section.
+func Update(mainPath, guardsPath, group string, rows []Row) error {
+	text, err := os.ReadFile(mainPath)
 	if err != nil {
 		return err
 	}
-	sectionPath := tablePath
-	link := "#" + group
 	if !strings.Contains(string(text), headingOf(group)) {
-		sectionPath = methodsPath
-		relative, err := relativePath(tablePath, methodsPath)
-		if err != nil {
-			return err
-		}
-		link = relative + link
+		return updateGuards(guardsPath, group, rows)
 	}
-
-	var results []string
-	details := detailsHeader
+	var results, details []string
 	for _, row := range rows {
-		row = strings.TrimSuffix(row, " |")
-		measurement, _, _ := strings.Cut(row, " | ")
-		last := strings.LastIndex(row, "|")
-		results = append(results, fmt.Sprintf("| [%s](%s) %s\n", group, link, row[:last+1]))
-		details += measurement + " " + row[last:] + " |\n"
+		results = append(results, fmt.Sprintf("| [%s](#%s) %s", group, group, tableLine(row.results()...)))
+		details = append(details, tableLine(row.Measurement, row.Details))
 	}
-	if len(rows) > 0 {
-		if err := replaceDetails(sectionPath, group, details); err != nil {
-			return err
-		}
+	if err := replaceSectionTable(mainPath, group, detailsHeader, details); err != nil {
+		return err
 	}
-	return replaceResults(tablePath, group, results)
+	return replaceResults(mainPath, group, results)
 }
 
-// relativePath returns the path by which the file from links to the file to.
-func relativePath(from, to string) (string, error) {
-	directory, err := filepath.Abs(filepath.Dir(from))
-	if err != nil {
-		return "", err
+func updateGuards(file, group string, rows []Row) error {
+	var lines []string
+	for _, row := range rows {
+		if row.Goal != "" {
+			return fmt.Errorf("%s has no column for goals; move the section of %s to the main page", file, group)
+		}
+		lines = append(lines, tableLine(row.Measurement, row.Result, row.Limit, row.WithinLimit, row.Details))
 	}
-	target, err := filepath.Abs(to)
-	if err != nil {
-		return "", err
-	}
-	relative, err := filepath.Rel(directory, target)
-	return filepath.ToSlash(relative), err
+	return replaceSectionTable(file, group, guardsHeader, lines)
 }
 
 func headingOf(group string) string { return "\n### " + group + "\n" }
 
-// replaceDetails replaces the table that ends a group's section.
-func replaceDetails(file, group, details string) error {
+// replaceSectionTable replaces the table that ends a group's section. It does nothing without lines.
+func replaceSectionTable(file, group, header string, lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
@@ -92,8 +100,8 @@ func replaceDetails(file, group, details string) error {
 		after = section[end:]
 		section = section[:end]
 	}
-	method, _, _ := strings.Cut(section, "\n"+detailsHeader)
-	return os.WriteFile(file, []byte(before+headingOf(group)+method+"\n"+details+after), 0o600)
+	method, _, _ := strings.Cut(section, "\n"+header)
+	return os.WriteFile(file, []byte(before+headingOf(group)+method+"\n"+header+strings.Join(lines, "")+after), 0o600)
 }
 
 // replaceResults replaces a group's lines in the table of results.
