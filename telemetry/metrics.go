@@ -38,7 +38,7 @@ type metrics struct {
 	// collecting guards collectedAt, the time when the gauges were last collected.
 	collecting  sync.Mutex
 	collectedAt time.Time
-	// runtime supplies the counters that no record or event shows. It is nil until a handler is created.
+	// engine supplies the counters that no record or event shows. It is nil until a handler is created.
 	engine atomic.Pointer[engine.Engine]
 }
 

@@ -40,7 +40,7 @@ type Recorder struct {
 
 // Recorder returns a [Recorder] for a program that may resume each Run itself after a decision, as the terminal chat does.
 func (r Runs) Recorder(by string) Recorder {
-	recorder := Recorder{Store: r.store, By: by, Resumes: true}
+	recorder := Recorder{Store: r.store, By: by, backend: by, Resumes: true}
 	if r.engine != nil {
 		recorder.Scheduler = r.engine.Scheduler
 		recorder.Checks = runstore.DecisionChecks{Gate: r.engine.Gate, Policy: r.engine.Policy}
@@ -145,6 +145,7 @@ func (r Recorder) convert(d Decision) approval.Decision {
 		By:      r.By,
 		Caller:  r.Caller,
 		Relayed: d.Relayed,
+		Series:  d.Series,
 	}
 	if d.DecidedBy != "" {
 		made.By = r.backend
@@ -155,7 +156,6 @@ func (r Recorder) convert(d Decision) approval.Decision {
 		made.Reason = journal.ReasonApproval
 		made.Approved = true
 		made.Arguments = d.Arguments
-		made.Series = d.Series
 	case waitkind.Deny:
 		made.Reason = journal.ReasonApproval
 		made.Why = d.Why

@@ -26,10 +26,10 @@ type storeFunc func(context.Context, conversation.Message) (conversation.Deliver
 // deliver stores a message, and starts its Run in this process if no serving process is expected to claim it.
 func (a Agent) deliver(ctx context.Context, message conversation.Message, store storeFunc) (conversation.Delivery, error) {
 	a.complete(&message.Request)
-	if err := a.checkCanStart(); err != nil {
+	if err := a.checkCanStart(message.Scope.Tenant); err != nil {
 		return conversation.Delivery{}, err
 	}
-	executesHere := a.ExecutesMessages || !a.Engine.Store.Durable()
+	executesHere := a.InProcess || !a.Engine.Store.Durable()
 	if executesHere {
 		if err := restore.Check(ctx, a.Engine.Store); err != nil {
 			return conversation.Delivery{}, err

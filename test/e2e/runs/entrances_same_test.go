@@ -8,6 +8,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -247,6 +248,45 @@ func TestKey_SurvivesANewerVersionInStartAndInAFirstMessage(t *testing.T) {
 		}
 		if runs := d.settledRuns(); len(runs) != 2 {
 			t.Errorf("got %d Runs, want one for each key", len(runs))
+		}
+	})
+}
+
+func TestEntrances_WithoutAStoreRejectWhatCannotStart(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		d := newHandleDesk(t, psych.Options{Store: memory.New(0), MaxRunsPerTenant: 1})
+		remote := &entranceVisit{entrance: httpEntrance(d), desk: d}
+		local := &entranceVisit{entrance: userEntrance(d), desk: d}
+		first := remote.hang()
+		remote.settle(remote.admit("hello", ""))
+		local.settle(local.admit("hello", "")) // the limits do not apply to the program itself
+		remote.settle(first, remote.cancel(first))
+		time.Sleep(time.Second)
+		remote.settle(remote.admit("hello", ""))
+
+		check(t, d.runtime.Drain(t.Context()))
+		local.settle(local.admit("hello", ""))
+		local.settle(local.send(first, entranceMessage{Input: "hello"}))
+		if got := fmt.Sprint(remote.observed, local.observed); got != "[Busy aborted completed] [completed Busy Busy]" {
+			t.Errorf("got %s", got)
+		}
+	})
+}
+
+func TestRuns_ApplyTheCallerAndSeriesOfAnOption(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		d := newHandleDesk(t, psych.Options{Approvals: approval.Rules{ByOther: true}})
+		id, _, err := d.run(d.runtime.As(harness.Acme), refundScript)
+		check(t, err)
+		runs := d.runtime.Runs()
+		byAnn := func(decision *approval.Decision) { decision.Caller = harness.Acme }
+		wantFailureOf(t, runs.Approve(t.Context(), id, "", "Ann Lee", byAnn), failure.KindAccessDenied)
+		wantFailureOf(t, runs.Deny(t.Context(), id, "", "backend", "no", psych.WithSeries(2, 0)), failure.KindInvalidArguments)
+		check(t, runs.Approve(t.Context(), id, "", "backend", func(decision *approval.Decision) { decision.DecidedBy = "bob" }))
+		if made := d.decisions(id); len(made) != 1 || made[0].By != "backend" || made[0].DecidedBy != "bob" {
+			t.Errorf("got %+v", made)
 		}
 	})
 }
