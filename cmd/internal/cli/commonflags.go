@@ -31,8 +31,8 @@ func (p *program) configurable(cmd *cobra.Command) *cobra.Command {
 // defaultScope returns the Scope that a configuration file selects. The command itself reports an invalid file.
 func defaultScope(file string) string {
 	if about, err := os.Stat(file); err == nil && about.Mode().IsRegular() { // a pipe can be read only once
-		if deployed, err := config.Load(file); err == nil && deployed.DefaultScope.Tenant != "" {
-			return deployed.DefaultScope.String()
+		if deployed, err := config.Load(file); err == nil && deployed.DefaultScope != "" {
+			return deployed.DefaultScope
 		}
 	}
 	return localTenant

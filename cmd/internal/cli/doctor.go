@@ -145,7 +145,7 @@ func describeHost(host deployment.Host) (steps []diagnosisStep) {
 
 func describeNetwork(d *deployment.Deployment) []diagnosisStep {
 	advice := httppool.ProxyAdvice()
-	if advice == "" || d.Config.Proxy != nil {
+	if advice == "" || d.Config.Egress.Proxy != "" {
 		return nil
 	}
 	return []diagnosisStep{{"proxy", true, "warning: " + advice}}

@@ -59,7 +59,7 @@ func (d *Deployment) UseStored(ctx context.Context, options *psych.Options, diag
 	if options.SecretKeys, err = d.tokenKeys(); err != nil {
 		options.Logger.Warn("stored secrets are unavailable", zap.Error(err))
 	}
-	inMemory := d.file == "" || (d.Config.Store.Kind == config.Memory && !d.Config.StoreUnnamed)
+	inMemory := d.file == "" || (d.Config.Store.Kind == config.Memory && !d.Config.Store.Unnamed)
 	if inMemory || (options.Store != nil && options.Store.Durable()) {
 		return func() {}, nil
 	}

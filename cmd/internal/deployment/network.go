@@ -17,10 +17,10 @@ import (
 
 // loadRoots adds the certificates in egress.ca_file to the system's.
 func (d *Deployment) loadRoots() error {
-	if d.Config.CAFile == "" {
+	if d.Config.Egress.CAFile == "" {
 		return nil
 	}
-	bundle, err := os.ReadFile(d.Config.CAFile)
+	bundle, err := os.ReadFile(d.Config.Egress.CAFile)
 	if err != nil {
 		return d.Errorf("cannot read egress.ca_file: %v", err)
 	}
@@ -28,7 +28,7 @@ func (d *Deployment) loadRoots() error {
 		d.roots = x509.NewCertPool()
 	}
 	if !d.roots.AppendCertsFromPEM(bundle) {
-		return d.Errorf("egress.ca_file %s contains no PEM certificate", d.Config.CAFile)
+		return d.Errorf("egress.ca_file %s contains no PEM certificate", d.Config.Egress.CAFile)
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func (d *Deployment) proxyTransport() (http.RoundTripper, error) {
 	everywhere := []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
 	clients, err := egress.New(egress.Options{
 		Policy:  egress.Policy{AllowCIDRs: everywhere, AllowHTTP: true},
-		Proxy:   d.Config.Proxy,
+		Proxy:   d.Config.Egress.ProxySettings(),
 		RootCAs: d.roots,
 	})
 	if err != nil {

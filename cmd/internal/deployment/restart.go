@@ -12,23 +12,11 @@ import (
 // needsNoRestart matches the settings that may change while a process serves. Those are the settings that
 // [Deployment.Reload] applies, apart from the prices. They also include default_scope, which only other commands read.
 // Every other setting needs a restart, including one that is added later.
-var needsNoRestart = regexp.MustCompile(`^(tenants|rules|bind|labels|trusted_tools|pins|retention|quotas|egress|default_scope|` +
-	`approvals\.(selectors|always|never|by_other|series)|telemetry\.content)$`)
+var needsNoRestart = regexp.MustCompile(`^(tenants|rules|bind|labels|trusted_tools|pins|retention|quotas|default_scope|` +
+	`egress\.(allow_cidrs|allow_http|allow_hosts|deny_hosts)|approvals\.(selectors|always|never|by_other|series)|telemetry\.content)$`)
 
-// settingsOfFields names the settings of the fields whose name or place differs from the file's.
-var settingsOfFields = map[string]string{
-	"Config.StoreUnnamed": "store",
-	"Config.CAFile":       "egress.ca_file",
-	"Config.Proxy":        "egress.proxy",
-	"Proxy.NoProxy":       "egress.no_proxy",
-	"Proxy.ResolvesNames": "egress.proxy_resolves_names",
-}
-
-var (
-	wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
-	// plainKey matches the keys of a map that may be logged. Others, such as a URL, may hold a secret.
-	plainKey = regexp.MustCompile(`^[\w.-]+$`)
-)
+// plainKey matches the keys of a map that may be logged. Others, such as a URL, may hold a secret.
+var plainKey = regexp.MustCompile(`^[\w.-]+$`)
 
 // changesNeedingRestart returns the sorted names of the settings, such as model.base_url, that differ between the
 // configuration of a serving process and its changed file, and that a reload does not apply. It returns no values, because
@@ -78,23 +66,17 @@ func changedFields(name string, before, after reflect.Value) (names []string) {
 		if before.Type() == reflect.TypeFor[config.Model]() && field.Name == "Prices" {
 			continue
 		}
-		setting := settingOf(name, before.Type(), field)
+		setting := settingOf(name, field)
 		names = append(names, changedSettings(setting, value, after.FieldByIndex(field.Index))...)
 	}
 	return names
 }
 
 // settingOf returns the name of the setting that a field holds. parent is the name of its struct's setting.
-func settingOf(parent string, owner reflect.Type, field reflect.StructField) string {
-	if setting, ok := settingsOfFields[owner.Name()+"."+field.Name]; ok {
-		return setting
-	}
-	if parent == "" { // the fields of config.Config have no tags
-		return strings.ToLower(wordBoundary.ReplaceAllString(field.Name, "${1}_${2}"))
-	}
+func settingOf(parent string, field reflect.StructField) string {
 	key, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 	if key == "" { // the field is a part of one value, as in the URL of a store
 		return parent
 	}
-	return parent + "." + key
+	return strings.TrimPrefix(parent+"."+key, ".")
 }

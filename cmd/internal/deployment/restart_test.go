@@ -22,6 +22,8 @@ func TestChangesNeedingRestart(t *testing.T) {
 		{"{}", "approvals: {expire_after: 1h, never: [a], by_other: true}", "approvals.expire_after"},
 		{"{}", "egress: {allow_http: true, proxy: 'http://proxy:1', ca_file: ca.pem}", "egress.ca_file egress.proxy"},
 		{"egress: {proxy: 'http://proxy:1'}", "egress: {proxy: 'http://proxy:1', no_proxy: [example.com]}", "egress.no_proxy"},
+		{"egress: {proxy: 'http://proxy:1', no_proxy: ['a.test, b.test']}", "egress: {proxy: 'http://proxy:1', no_proxy: [a.test, b.test]}", ""},
+		{"{}", "egress: {allow_cidrs: [10.0.0.0/8], allow_http: true, allow_hosts: [a.test], deny_hosts: [b.test]}", ""},
 		{"{}", http + "}", "http"},
 		{http + "}", http + ", rate: 5}", "http.rate"},
 		{fast + "}}", fast + ", credential: key}, slow: {api: openai}}", "models.fast.credential models.slow"},

@@ -50,7 +50,7 @@ func (d *Deployment) openRecords(ctx context.Context, store config.Store) (journ
 // durable returns the configuration of the durable journal.
 func (d *Deployment) durable() (config.Store, error) {
 	switch {
-	case d.Config.StoreUnnamed:
+	case d.Config.Store.Unnamed:
 		return config.Store{Kind: config.SQLite, Path: filepath.Join(filepath.Dir(d.file), DefaultStore)}, nil
 	case d.Config.Store.Kind == config.Memory:
 		return config.Store{}, d.Errorf("this command needs a durable store, but store is memory:; use sqlite:psych.db or postgres://USER@HOST/DATABASE")

@@ -67,13 +67,13 @@ func (d *Deployment) tokens(ctx context.Context, with StartOptions) (tokenstore.
 		return memory.New(), nil
 	case d.namesTokenStore():
 		return d.sealedTokens(ctx)
-	case d.Config.StoreUnnamed && d.file == "" && !with.Records.Durable():
+	case d.Config.Store.Unnamed && d.file == "" && !with.Records.Durable():
 		return memory.New(), nil
 	}
 	// The tokens are in the journal's database. If that file does not exist, the command does not use the journal. It
 	// creates the file only if the configuration names it, and the user may log in at the terminal.
 	if _, err := d.existing(); err != nil {
-		if d.Config.StoreUnnamed || with.Redirect == nil {
+		if d.Config.Store.Unnamed || with.Redirect == nil {
 			return memory.New(), nil
 		}
 		if _, err := schemaOf(d.DurableRecords(ctx)); err != nil {

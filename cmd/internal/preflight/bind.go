@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/tenant/rulecheck"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -44,8 +45,8 @@ func valueWarnings(deployed config.Config, files []spec.Version, found stored) (
 // tenantsInUse returns the tenants of default_scope, of the tokens and of the stored Specs, with repeats.
 func tenantsInUse(deployed config.Config, found stored) []string {
 	names := slices.AppendSeq(slices.Clone(found.tokenTenants), maps.Keys(found.specs))
-	if name := deployed.DefaultScope.Tenant; name != "" {
-		names = append(names, name)
+	if scope, err := messages.ParseScope(deployed.DefaultScope); err == nil {
+		names = append(names, scope.Tenant)
 	}
 	if deployed.HTTP != nil && deployed.HTTP.Tokens != "" {
 		names = append(names, access.NewTokens(deployed.HTTP.Tokens).Tenants()...)

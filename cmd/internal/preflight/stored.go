@@ -95,7 +95,7 @@ func liftedRestrictions(configured *policy.Policy, d *deployment.Deployment, fou
 func readStored(ctx context.Context, d *deployment.Deployment, connect bool) (stored, error) {
 	found := stored{policies: map[string][]byte{}, specs: map[string][]spec.Version{}}
 	kind := d.Config.Store.Kind
-	inMemory := kind == config.Memory && !d.Config.StoreUnnamed
+	inMemory := kind == config.Memory && !d.Config.Store.Unnamed
 	if inMemory || (kind == config.Postgres && !connect) {
 		return found, nil
 	}

@@ -245,9 +245,12 @@ type field struct {
 
 // mayBeBlank reports whether a key without a value can safely be treated as omitted.
 func mayBeBlank(f reflect.StructField, option string) bool {
+	if tag := f.Tag.Get("blank"); tag != "" {
+		return tag == "ok"
+	}
 	t := f.Type
 	ambiguous := t.Kind() == reflect.Slice || (t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct)
-	return f.Tag.Get("blank") == "ok" || (option != "nonnull" && !ambiguous)
+	return option != "nonnull" && !ambiguous
 }
 
 // fieldsByType holds the results of fieldsOf, because a list may have thousands of structs of one type.

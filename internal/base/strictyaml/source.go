@@ -44,8 +44,8 @@ type nodeID struct {
 //
 // An omitted or null field keeps its value, so defaults can be set beforehand. The tag option
 // nonnull rejects null. A blank value is null, except where it could also mean [] or {} with
-// a different effect: it is rejected for a pointer to a struct, and for a list without the
-// tag blank:"ok". A string with the tag number:"ok" also accepts a number, as it is written.
+// a different effect: it is rejected for a pointer to a struct, and for a list. The tag blank:"ok" or
+// blank:"no" overrides that. A string with the tag number:"ok" also accepts a number, as it is written.
 func Decode(file string, data []byte, into any) (*Source, error) {
 	return DecodeExpanding(file, data, into, nil)
 }

@@ -16,10 +16,3 @@ func (a Audit) validate(found *strictyaml.Problems) {
 		found.Add("$.audit", `audit.file is missing; give a path, or "-" for standard output`)
 	}
 }
-
-func (a Audit) resolvePath(file string) *Audit {
-	if a.File != StandardOutput {
-		a.File = resolvePath(file, a.File)
-	}
-	return &a
-}

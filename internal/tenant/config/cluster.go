@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"net"
 	"strconv"
 	"time"
@@ -53,24 +52,20 @@ const (
 	maxLease     = time.Hour
 )
 
-// fillDefaults sets the default lease and resolves the TLS paths against the directory of file.
-func (c *Cluster) fillDefaults(file string) {
-	c.Lease = cmp.Or(c.Lease, defaultLease)
-	c.TLS.CA = resolvePath(file, c.TLS.CA)
-	c.TLS.Certificate = resolvePath(file, c.TLS.Certificate)
-	c.TLS.Key = resolvePath(file, c.TLS.Key)
-}
-
-func (c Cluster) validate(w written, found *strictyaml.Problems) {
-	if w.Store == nil || w.Store.Kind != Postgres {
+// validateSharing checks that the nodes of a cluster share their stores and their identity key.
+func (c Config) validateSharing(found *strictyaml.Problems) {
+	if c.Store.Kind != Postgres {
 		found.Add("$.cluster", "a cluster requires a shared PostgreSQL database; write store: postgres://USER@HOST/DATABASE")
 	}
-	if w.TokenStore.Kind == Memory || w.TokenStore.Kind == SQLite {
+	if c.TokenStore.Kind == Memory || c.TokenStore.Kind == SQLite {
 		found.Add("$.cluster", "a cluster requires a shared token store; remove token_store")
 	}
-	if (w.Secrets.File != "" || w.Secrets.Environment) && w.Secrets.IdentityKey == "" {
+	if (c.Secrets.File != "" || c.Secrets.Environment) && c.Secrets.IdentityKey == "" {
 		found.Add("$.cluster", "a cluster requires secrets.identity_key, so that all nodes derive the same credential identities")
 	}
+}
+
+func (c Cluster) validate(found *strictyaml.Problems) {
 	if c.Listen == "" {
 		found.Add("$.cluster", "cluster.listen is missing; write host:port, such as :7701")
 	}

@@ -1,92 +1,82 @@
 package config
 
 import (
-	"net/netip"
 	"time"
 
-	"github.com/psych-systems/psych-go/egress"
-	"github.com/psych-systems/psych-go/journal"
-
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 // Config is a deployment's configuration. Obtain one from [Default], [Load] or [Parse]; the
 // zero value is invalid.
 type Config struct {
 	// Store holds the records of Runs.
-	Store Store
-	// StoreUnnamed reports that the file specifies no store, so the command chooses one.
-	StoreUnnamed bool
+	Store Store `yaml:"store" blank:"no"`
 	// Retention is how long finished Runs are kept. The default is forever.
-	Retention journal.Retention
+	Retention journal.Retention `yaml:"retention"`
 	// Quotas limits what each tenant stores. The entry "*" supplies the fields that a tenant's own entry omits.
-	Quotas map[string]journal.Quotas
+	Quotas map[string]journal.Quotas `yaml:"quotas"`
 	// Model is the default model endpoint, if any.
-	Model *Model
+	Model *Model `yaml:"model"`
 	// Models holds further model endpoints, by the name that a Spec gives as model.endpoint.
-	Models map[string]Model
+	Models map[string]Model `yaml:"models"`
 	// Currency is the ISO 4217 code of the models' prices, such as EUR. It only labels costs. The default is USD.
-	Currency string
+	Currency string `yaml:"currency"`
 	// Secrets lists the sources of secrets.
-	Secrets Secrets
+	Secrets Secrets `yaml:"secrets"`
 	// TokenStore holds OAuth tokens. If it is omitted, they are in Store. If it is PostgreSQL, it must equal Store.
-	TokenStore Store
+	TokenStore Store `yaml:"token_store"`
 	// Authorization holds OAuth overrides by server URL.
-	Authorization map[string]Authorization
+	Authorization map[string]Authorization `yaml:"authorization"`
 	// IdentityIssuer is the URL that identity tokens name as their issuer. The default is http.public_url.
-	IdentityIssuer string
+	IdentityIssuer string `yaml:"identity_issuer"`
 	// Tenants holds each tenant's policy. The entry "*" applies to unlisted tenants, which
 	// otherwise may use everything.
-	Tenants map[string]Tenant
+	Tenants map[string]Tenant `yaml:"tenants"`
 	// Launchers defines the stdio servers, by the name that a Spec gives as launcher.
-	Launchers map[string]launcher.Config
+	Launchers map[string]launcher.Config `yaml:"launchers"`
 	// Egress restricts outbound connections.
-	Egress Egress
-	// Proxy holds egress.proxy and its related settings; nil connects directly.
-	Proxy *egress.Proxy
-	// CAFile is the path in egress.ca_file, or "".
-	CAFile string
+	Egress Egress `yaml:"egress"`
 	// Approvals specifies which calls require approval.
-	Approvals Approvals
+	Approvals Approvals `yaml:"approvals"`
 	// Rules allow, hold or deny calls by their tool, arguments and labels. The strictest match wins.
-	Rules []approval.Rule
+	Rules []approval.Rule `yaml:"rules"`
 	// Bind lists the arguments that the runtime fills in from the Scope and the tenant's values, so that the model neither
 	// sees nor chooses them.
-	Bind []approval.Binding
+	Bind []approval.Binding `yaml:"bind"`
 	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
 	// these tools. The entry "@attachments" stands for the files and images of a user's message.
-	Labels map[string][]string
+	Labels map[string][]string `yaml:"labels"`
 	// TrustedTools lists the public names of the tools whose successful results vouch for a value in trusted(x).
-	TrustedTools []string
+	TrustedTools []string `yaml:"trusted_tools"`
 	// Pins is the file of reviewed tool definitions that "runtime pin" writes. If it is set, the file must exist.
-	Pins string
+	Pins string `yaml:"pins,nonnull"`
 	// Elicitation lets servers request user input during a call. It requires a durable store.
-	Elicitation bool
+	Elicitation bool `yaml:"elicitation"`
 	// TrustAnnotations retries an interrupted call if its tool is annotated as read-only or
 	// idempotent. Each crash can cause another retry.
-	TrustAnnotations bool
+	TrustAnnotations bool `yaml:"trust_annotations"`
 	// Catalogue limits server responses and the tool definitions sent to the model.
-	Catalogue Catalogue
+	Catalogue Catalogue `yaml:"catalogue"`
 	// Timeouts limits the time spent on MCP servers.
-	Timeouts Timeouts
+	Timeouts Timeouts `yaml:"timeouts"`
 	// Sandbox is where the model's programs run.
-	Sandbox Sandbox
+	Sandbox Sandbox `yaml:"sandbox"`
 	// Specs is the Spec file or the directory of Spec files to publish; "" for none.
-	Specs string
+	Specs string `yaml:"specs"`
 	// DefaultScope is the TENANT or TENANT/PRINCIPAL that commands act for without --scope. By default it is the tenant local.
-	DefaultScope messages.Scope
+	DefaultScope string `yaml:"default_scope"`
 	// HTTP enables the HTTP API of runtime serve.
-	HTTP *HTTP
+	HTTP *HTTP `yaml:"http"`
 	// Serve holds the limits of runtime serve.
-	Serve Serving
+	Serve Serving `yaml:"serve"`
 	// Telemetry configures tracing.
-	Telemetry Telemetry
+	Telemetry Telemetry `yaml:"telemetry"`
 	// Audit, if set, writes the audit feed: a line of JSON for each Run, call, decision, request and administrative action.
-	Audit *Audit
+	Audit *Audit `yaml:"audit"`
 	// Cluster, if set, makes runtime serve a node of a cluster.
-	Cluster *Cluster
+	Cluster *Cluster `yaml:"cluster"`
 }
 
 // Secrets names the sources of secrets.
@@ -111,19 +101,6 @@ type Secrets struct {
 	// FormerContentKeys names further content keys that may open the store. A rotation lists the old key here until
 	// `runtime rekey` has finished.
 	FormerContentKeys []string `yaml:"former_content_keys"`
-}
-
-// Egress restricts outbound connections. The zero value permits public hosts over HTTPS.
-type Egress struct {
-	// AllowCIDRs permits networks that are blocked by default. Host bits must be 0.
-	AllowCIDRs []netip.Prefix
-	// AllowHTTP permits plain HTTP.
-	AllowHTTP bool
-	// AllowHosts lists, unless nil, the only permitted hosts: host names, IP addresses, or "*."
-	// and a domain.
-	AllowHosts []string
-	// DenyHosts lists blocked hosts in the form of AllowHosts. It takes precedence.
-	DenyHosts []string
 }
 
 // Approvals specifies which calls require approval.
@@ -173,11 +150,10 @@ func (c Config) ApprovalRules() approval.Rules {
 // Default returns the configuration that applies without a file.
 func Default() Config {
 	return Config{
-		Store:        Store{Kind: Memory},
-		StoreUnnamed: true,
-		Approvals:    Approvals{Selectors: []string{"@write", "@destructive"}, ExpireAfter: 24 * time.Hour},
-		Catalogue:    Catalogue{TTL: 5 * time.Minute, BudgetChars: 20_000, MaxResponseBytes: 16 << 20},
-		Serve:        Serving{Drain: defaultDrain},
-		Telemetry:    Telemetry{Sample: 1},
+		Store:     Store{Kind: Memory, Unnamed: true},
+		Approvals: Approvals{Selectors: []string{"@write", "@destructive"}, ExpireAfter: 24 * time.Hour},
+		Catalogue: Catalogue{TTL: 5 * time.Minute, BudgetChars: 20_000, MaxResponseBytes: 16 << 20},
+		Serve:     Serving{Drain: defaultDrain},
+		Telemetry: Telemetry{Sample: 1},
 	}
 }

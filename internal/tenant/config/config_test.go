@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
@@ -75,7 +76,7 @@ func TestParse_ReadsEveryField(t *testing.T) {
 			"closed":       {Allow: map[string][]string{}},
 		},
 		Egress: config.Egress{
-			AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32"), netip.MustParsePrefix("fd00::/8")},
+			AllowCIDRs: []string{"127.0.0.1/32", "fd00::/8"},
 			AllowHTTP:  true, AllowHosts: []string{"127.0.0.1"}, DenyHosts: []string{"*.example.org"},
 		},
 		Approvals:        config.Approvals{Selectors: []string{"@destructive"}, Always: []string{"github__*"}, Never: []string{"desk__open_ticket", "*"}, ExpireAfter: 36 * time.Hour},
@@ -97,6 +98,15 @@ func TestParse_ReadsEveryField(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v\ngot  %+v\nwant %+v", err, got, want)
 	}
+	wantPolicy := egress.Policy{
+		AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32"), netip.MustParsePrefix("fd00::/8")},
+		AllowHTTP:  true,
+		AllowHosts: []string{"127.0.0.1"},
+		DenyHosts:  []string{"*.example.org"},
+	}
+	if policy := got.Egress.Policy(); !reflect.DeepEqual(policy, wantPolicy) {
+		t.Errorf("got the policy %+v, want %+v", policy, wantPolicy)
+	}
 }
 
 func TestParse_AppliesDefaults(t *testing.T) {
@@ -113,10 +123,10 @@ catalogue: {ttl: 300s, budget_chars: 20000, max_response_bytes: 16777216}
 `,
 	} {
 		got, err := config.Parse("f", []byte(text))
-		if unnamed := name != "defaults written out"; got.StoreUnnamed != unnamed {
-			t.Errorf("%s: StoreUnnamed = %v", name, got.StoreUnnamed)
+		if unnamed := name != "defaults written out"; got.Store.Unnamed != unnamed {
+			t.Errorf("%s: Store.Unnamed = %v", name, got.Store.Unnamed)
 		}
-		got.StoreUnnamed = true
+		got.Store.Unnamed = true
 		if err != nil || !reflect.DeepEqual(got, config.Default()) {
 			t.Errorf("%s: %v\ngot  %+v\nwant %+v", name, err, got, config.Default())
 		}

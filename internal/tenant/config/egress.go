@@ -2,6 +2,7 @@ package config
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/egress"
@@ -9,8 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
-// writtenEgress is the file form of [Egress].
-type writtenEgress struct {
+// Egress restricts outbound connections. The zero value permits public hosts over HTTPS.
+type Egress struct {
 	// AllowCIDRs lists private networks or addresses to allow.
 	AllowCIDRs []string `yaml:"allow_cidrs"`
 	// AllowHTTP allows plain http.
@@ -31,47 +32,69 @@ type writtenEgress struct {
 	CAFile string `yaml:"ca_file"`
 }
 
-func (e writtenEgress) proxy(found *strictyaml.Problems) *egress.Proxy {
-	bypass := strings.Fields(strings.ReplaceAll(strings.Join(e.NoProxy, " "), ",", " "))
+// Policy returns the rules that valid settings describe.
+func (e Egress) Policy() egress.Policy {
+	policy := egress.Policy{AllowHTTP: e.AllowHTTP, AllowHosts: e.AllowHosts, DenyHosts: e.DenyHosts}
+	for _, written := range e.AllowCIDRs {
+		network, _ := parseNetwork(written) // Parse has reported any error
+		policy.AllowCIDRs = append(policy.AllowCIDRs, network)
+	}
+	return policy
+}
+
+// ProxySettings returns the proxy that valid settings describe, or nil if connections are direct.
+func (e Egress) ProxySettings() *egress.Proxy {
 	if e.Proxy == "" {
-		if len(bypass) > 0 || e.ProxyResolvesNames {
+		return nil
+	}
+	return &egress.Proxy{URL: e.Proxy, NoProxy: e.bypassed(), ResolvesNames: e.ProxyResolvesNames}
+}
+
+// bypassed returns NoProxy with one domain, address or network in each entry.
+func (e Egress) bypassed() []string {
+	return slices.Collect(strings.FieldsSeq(strings.ReplaceAll(strings.Join(e.NoProxy, " "), ",", " ")))
+}
+
+func (e Egress) validateProxy(found *strictyaml.Problems) {
+	if e.Proxy == "" {
+		if len(e.bypassed()) > 0 || e.ProxyResolvesNames {
 			found.Add("$.egress", "no_proxy and proxy_resolves_names require egress.proxy")
 		}
-		return nil
+		return
 	}
-	proxy := &egress.Proxy{URL: e.Proxy, ResolvesNames: e.ProxyResolvesNames}
-	if err := proxy.Validate(); err != nil {
+	onlyURL := &egress.Proxy{URL: e.Proxy}
+	if err := onlyURL.Validate(); err != nil {
 		found.Add("$.egress.proxy", "%v", err)
-		return nil
-	}
-	proxy.NoProxy = bypass
-	if err := proxy.Validate(); err != nil {
+	} else if err := e.ProxySettings().Validate(); err != nil {
 		found.Add("$.egress.no_proxy", "%v", err)
 	}
-	return proxy
 }
 
 // validateProxyUsers checks that there is a proxy if a setting opts in to it.
-func (w written) validateProxyUsers(found *strictyaml.Problems) {
-	if w.Egress.Proxy != "" {
+func (c Config) validateProxyUsers(found *strictyaml.Problems) {
+	if c.Egress.Proxy != "" {
 		return
 	}
-	if w.Telemetry.UseProxy {
+	if c.Telemetry.UseProxy {
 		found.Add("$.telemetry.use_proxy", "telemetry.use_proxy requires egress.proxy")
 	}
-	if w.HTTP != nil && w.HTTP.OIDC != nil && w.HTTP.OIDC.UseProxy {
+	if c.HTTP != nil && c.HTTP.OIDC != nil && c.HTTP.OIDC.UseProxy {
 		found.Add("$.http.oidc.use_proxy", "http.oidc.use_proxy requires egress.proxy")
 	}
 }
 
-func (e writtenEgress) read(found *strictyaml.Problems) Egress {
-	read := Egress{AllowHTTP: e.AllowHTTP, AllowHosts: e.AllowHosts, DenyHosts: e.DenyHosts}
+// parseNetwork parses a network, or an address as the network that contains only it.
+func parseNetwork(written string) (netip.Prefix, error) {
+	if address, err := netip.ParseAddr(written); err == nil && address.Zone() == "" {
+		return address.Prefix(address.BitLen())
+	}
+	return netip.ParsePrefix(written)
+}
+
+func (e Egress) validate(found *strictyaml.Problems) {
 	for i, written := range e.AllowCIDRs {
 		path := strictyaml.Index("$.egress.allow_cidrs", i)
-		network, err := netip.ParsePrefix(written)
-		if address, bad := netip.ParseAddr(written); bad == nil && address.Zone() == "" {
-			network, err = address.Prefix(address.BitLen())
-		}
+		network, err := parseNetwork(written)
 		switch {
 		case err != nil:
 			found.Add(path, "%.80q must be an IP address or a network such as 10.0.0.0/8", written)
@@ -80,14 +103,13 @@ func (e writtenEgress) read(found *strictyaml.Problems) Egress {
 		case network != network.Masked():
 			found.Add(path, "%.80q has host bits set; the network is %s", written, network.Masked())
 		}
-		read.AllowCIDRs = append(read.AllowCIDRs, network)
 	}
 	if e.AllowHosts != nil && len(e.AllowHosts) == 0 {
 		found.Add("$.egress.allow_hosts", "allow_hosts lists no host; list the allowed hosts, or remove the key to allow every host")
 	}
 	validateHosts("$.egress.allow_hosts", e.AllowHosts, found)
 	validateHosts("$.egress.deny_hosts", e.DenyHosts, found)
-	return read
+	e.validateProxy(found)
 }
 
 // hostPattern matches a host name with an optional "*." prefix. Letters may be of any script (RFC 5890).

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"errors"
-	"path/filepath"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/envref"
@@ -14,14 +13,11 @@ import (
 	"github.com/psych-systems/psych-go/launcher"
 )
 
-// readLaunchers validates the launchers and the tenants' permissions to use them, and resolves the launchers'
-// paths.
-func (w written) readLaunchers(file string, found *strictyaml.Problems) map[string]launcher.Config {
-	launchers := stdio.Normalize(w.Launchers, filepath.Dir(file))
-	stdio.Validate(launchers, found)
-	w.validateHidden(file, launchers, found)
-	validateLauncherGrants(w.Tenants, launchers, found)
-	return launchers
+// validateLaunchers validates the launchers and the tenants' permissions to use them.
+func (c Config) validateLaunchers(file string, found *strictyaml.Problems) {
+	stdio.Validate(c.Launchers, found)
+	c.validateHidden(file, found)
+	validateLauncherGrants(c.Tenants, c.Launchers, found)
 }
 
 func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]launcher.Config, found *strictyaml.Problems) {
@@ -41,24 +37,22 @@ func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]laun
 
 // validateHidden rejects launcher mounts that would let a stdio server read a file that holds all tenants'
 // data, such as the secrets file or a SQLite store.
-func (w written) validateHidden(file string, launchers map[string]launcher.Config, found *strictyaml.Problems) {
-	private := []string{w.Secrets.File, w.TokenStore.Path}
-	if w.Store == nil {
-		private = append(private, inventory.DefaultStore)
-	} else {
-		private = append(private, w.Store.Path)
+func (c Config) validateHidden(file string, found *strictyaml.Problems) {
+	private := []string{c.Secrets.File, c.TokenStore.Path, c.Store.Path}
+	if c.Store.Unnamed {
+		private = append(private, resolvePath(file, inventory.DefaultStore))
 	}
-	if w.Cluster != nil {
-		private = append(private, w.Cluster.TLS.Key)
+	if c.Cluster != nil {
+		private = append(private, c.Cluster.TLS.Key)
 	}
-	if w.HTTP != nil {
-		private = append(private, w.HTTP.Tokens, w.HTTP.TLS.Key)
+	if c.HTTP != nil {
+		private = append(private, c.HTTP.Tokens, c.HTTP.TLS.Key)
 	}
 	for _, name := range private {
 		if name == "" {
 			continue
 		}
-		if err := stdio.CheckHidden(resolvePath(file, name), launchers); err != nil {
+		if err := stdio.CheckHidden(name, c.Launchers); err != nil {
 			found.Add("$.launchers", "%v", err)
 		}
 	}

@@ -25,6 +25,8 @@ type Store struct {
 	Path string
 	// URL is a PostgreSQL database. It may hold a password: never log it.
 	URL string
+	// Unnamed reports that the file specifies no store, so the command chooses one. Kind is then Memory.
+	Unnamed bool
 }
 
 var errStore = errors.New(`expected memory, sqlite:PATH or postgres://HOST/DATABASE`)

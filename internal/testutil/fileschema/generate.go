@@ -2,7 +2,6 @@ package fileschema
 
 import (
 	"bytes"
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"maps"
@@ -114,9 +113,6 @@ func (g generator) scalar(name string, patterns ...string) Keywords {
 }
 
 func (g generator) object(t reflect.Type) Keywords {
-	// Package config decodes into unexported types named writtenX. The doc comments are on the exported type
-	// X.
-	documented := cmp.Or(strings.TrimPrefix(t.Name(), "written"), "Config")
 	properties := Keywords{}
 	for field := range t.Fields() {
 		key, option, _ := strings.Cut(field.Tag.Get("yaml"), ",")
@@ -131,7 +127,7 @@ func (g generator) object(t reflect.Type) Keywords {
 			addType(property, "null")
 		}
 		name := t.Name() + "." + field.Name
-		if comment := cmp.Or(g.comments[t.String()+"."+field.Name], g.comments["config."+documented+"."+field.Name]); comment != "" {
+		if comment := g.comments[t.String()+"."+field.Name]; comment != "" {
 			property["description"] = withKeys(comment, t)
 		}
 		maps.Copy(property, g.Extra[name])
