@@ -8,8 +8,8 @@ type Compaction struct {
 	// Summary replaces the first Summarized messages.
 	Summarized int    `json:"summarized,omitempty"`
 	Summary    string `json:"summary,omitempty"`
-	// KeptFrom is the number of a summarized message, counted from 1. The user's messages from there on also stay
-	// verbatim. With 0, only the user's last message before the unsummarized ones does.
+	// KeptFrom is the number of a message, counted from 1. The user's messages from there on stay verbatim even if they
+	// are summarized. With 0, only the user's last message before the unsummarized ones does.
 	KeptFrom int `json:"kept_from,omitempty"`
 	// BriefingFrom, if not 0, is the number of a message before those. The user's messages from there on stay too, each
 	// with a note that the model has already responded to it.

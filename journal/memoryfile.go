@@ -83,7 +83,7 @@ func (c *MemoryConflict) Error() string {
 	return fmt.Sprintf("the file %s of memory %s was changed by another writer", c.Key.Path, c.Key.Name)
 }
 
-// MemoryOff is the value of [RunStarted.Memory] in a Run that has no memory although its Spec enables it, because a
+// MemoryOff is the value of [RunStarted.Memory] in a Run that has no memory even if its Spec enables it, because a
 // delegate started the Run without naming a user.
 const MemoryOff = "off"
 

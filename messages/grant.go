@@ -45,8 +45,8 @@ func (g *Grant) digest(consent string) string {
 	if digest := g.GetHttp().Digest(); digest != "" {
 		write("http=" + digest)
 	}
-	// The following optional fields change the digest only if they are set. An older node that does not know
-	// them then computes a different identity, so it rejects the Target and never reads the stored grant.
+	// The following optional fields change the digest only if they are set, because stored grants are found by
+	// digests that were computed before these fields existed.
 	if g.GetDpop() {
 		write("dpop")
 	}

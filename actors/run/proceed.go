@@ -22,8 +22,8 @@ func (m *machine) proceed() {
 	revoked := m.checkSpec()
 	switch {
 	case m.hasReportedNearLimit():
-		// An older process would take this report for a final answer, so the report must share an append with the Run's
-		// end; see [journalWriter.hasQueuedReport]. The Run therefore ends even during a handover.
+		// The report was the Run's last turn, and may not be stored yet; see [journalWriter.hasQueuedReport]. The Run
+		// therefore ends even during a handover. The later cases would take the report for a final answer.
 		m.fail(m.turn.limitError())
 
 	case m.isHandingOver():

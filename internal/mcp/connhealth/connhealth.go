@@ -76,7 +76,7 @@ func HasFailed(status *messages.ConnectionStatus) bool {
 func affected(status *messages.ConnectionStatus) (_ peers, isShared bool) {
 	target := status.GetTarget()
 	switch {
-	case status.GetCheckedUnixMs() == 0: // it has crashed, or is on a node of the previous release
+	case status.GetCheckedUnixMs() == 0: // it has crashed, or was never checked
 		return peers{}, false
 	case status.GetKey().GetTransport() == string(messages.TransportStdio): // each connection has its own process
 		return peers{}, false

@@ -25,15 +25,11 @@ func (h History) verbatim(n int) (kept []model.Message) {
 }
 
 // summarize sets h.Compaction so that summary replaces the first n messages, except for the user's messages to the
-// current Run. It sets KeptFrom to the position of the first such message, counted from 1. A single message is kept
-// even without KeptFrom. The field then stays 0, so that older releases can still read the record.
+// current Run. It sets KeptFrom to the position of the first such message, counted from 1.
 func (h *History) summarize(n int, summary string) {
 	h.Compaction.Summarized = n
 	h.Compaction.Summary = summary
-	h.Compaction.KeptFrom = 0
-	if n > 0 && h.TaskFrom < h.taskAt(n) {
-		h.Compaction.KeptFrom = h.TaskFrom + 1
-	}
+	h.Compaction.KeptFrom = h.TaskFrom + 1
 	h.recordBriefing()
 }
 

@@ -1,6 +1,7 @@
 package runs_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -208,6 +209,34 @@ func TestWrapUp_SteeringDuringTheReportStartsAFollowUp(t *testing.T) {
 	})
 }
 
+// slowAtReport delays the append of a response without calls.
+type slowAtReport struct {
+	journal.Store
+
+	delay time.Duration
+}
+
+func (s slowAtReport) Append(ctx context.Context, id string, expected int64, records []journal.Record) error {
+	for _, record := range records {
+		if response, ok := record.Entry.(journal.ModelCallFinished); ok && len(response.ToolCalls) == 0 {
+			time.Sleep(s.delay)
+		}
+	}
+	return s.Store.Append(ctx, id, expected, records)
+}
+
+func TestWrapUp_KeepsAReportWhoseCommitPassesTheDeadline(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		f := newInstitute(t, slowAtReport{harness.NewStore(t), 9 * time.Second})
+		f.version = f.agent(spec.Limits{Deadline: 41 * time.Second, WrapUp: true}, endlessStudy)
+		started := time.Now()
+		result := f.wait(f.start(endlessStudy.String()), journal.StateFailed)
+		if took := time.Since(started); took <= 41*time.Second || !strings.HasPrefix(result.Text, "report(") {
+			t.Errorf("after %s, the Run ended with the text %q", took, result.Text)
+		}
+	})
+}
+
 func TestWrapUp_CrashNeverLeavesAReportWithoutItsFailure(t *testing.T) {
 	for appends, crashed := 1, true; crashed && !t.Failed(); appends++ {
 		harness.Virtual(t, func(t testing.TB) {
@@ -224,7 +253,7 @@ func TestWrapUp_CrashNeverLeavesAReportWithoutItsFailure(t *testing.T) {
 			left, err := runstore.Find(t.Context(), shared, runs[0].RunID)
 			testfail.On(t, err)
 			if left.Answered && len(left.Calls) == 0 && left.Finished == nil {
-				t.Errorf("after %d appends, an older process would complete the Run with its report", appends)
+				t.Errorf("after %d appends, the report is stored without the failure, which should share its commit", appends)
 			}
 
 			second := newInstitute(t, shared)
