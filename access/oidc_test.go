@@ -19,6 +19,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/tenant/accessbridge"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -208,7 +209,7 @@ func TestOIDC_WarnsOnceOfARoleThatItIgnores(t *testing.T) {
 	} {
 		core, logs := observer.New(zap.WarnLevel)
 		callers := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, OperatorIs: test.operatorIs})
-		callers.SetLogger(zap.New(core))
+		accessbridge.SetOIDCLogger(callers, zap.New(core))
 		token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": test.listed})
 		for range 2 {
 			if _, err := callers.Authenticate(t.Context(), token); err != nil {

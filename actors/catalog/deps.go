@@ -7,6 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/tenant/relabel"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -42,21 +43,12 @@ type Deps struct {
 	Review func(*messages.Target, *messages.Snapshot) *messages.Snapshot
 	// Inspect is called on a worker with each new list, before the list is served. If it fails, so does the fetch,
 	// unless the list is unchanged. It may be nil.
-	Inspect func(context.Context, *messages.Snapshot) (Inspection, error)
+	Inspect func(context.Context, *messages.Snapshot) (relabel.Inspection, error)
 	Logger  *zap.Logger
 	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
 	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
-}
-
-// Inspection is the result of [Deps.Inspect] for one list.
-type Inspection struct {
-	// Adjust, if not nil, is applied to the list before [Deps.Review], in each response that is reviewed. It must not
-	// block or modify its argument.
-	Adjust func(*messages.Snapshot) *messages.Snapshot
-	// Done is false if the list must be inspected again after the next fetch, even if it has not changed.
-	Done bool
 }
 
 func (d Deps) withDefaults() Deps {
@@ -70,7 +62,9 @@ func (d Deps) withDefaults() Deps {
 		d.Review = func(_ *messages.Target, snapshot *messages.Snapshot) *messages.Snapshot { return snapshot }
 	}
 	if d.Inspect == nil {
-		d.Inspect = func(context.Context, *messages.Snapshot) (Inspection, error) { return Inspection{Done: true}, nil }
+		d.Inspect = func(context.Context, *messages.Snapshot) (relabel.Inspection, error) {
+			return relabel.Inspection{Done: true}, nil
+		}
 	}
 	return d
 }

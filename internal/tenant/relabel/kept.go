@@ -16,6 +16,14 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
+// Inspection tells a catalog how to serve a tool list whose classes have been compared with the earlier ones.
+type Inspection struct {
+	// Adjust, if not nil, is applied to the list before each review of it. It must not block or modify its argument.
+	Adjust func(*messages.Snapshot) *messages.Snapshot
+	// Done is false if the list must be inspected again after the next fetch, even if it has not changed.
+	Done bool
+}
+
 // Kept holds the classes that the relabeled tools of one list keep. It is safe for concurrent use.
 type Kept struct {
 	watcher *Watcher

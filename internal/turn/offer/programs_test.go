@@ -4,10 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/sandbox"
+	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -21,6 +24,20 @@ func offered(t *testing.T, code *spec.CodeExecution) *offer.Offer {
 		t.Fatal(err)
 	}
 	return resolved.WithPrograms(&spec.Spec{CodeExecution: code}, nil)
+}
+
+func TestWithPrograms_StatesTheLimitsOfTheBuiltInSandbox(t *testing.T) {
+	const want = "A program is stopped after 90 s including its calls, 5 s of CPU, 128 MiB or 7 calls."
+	box := bubblewrap.New(bubblewrap.Options{
+		Limits: sandbox.Limits{Wall: 90 * time.Second, CPU: 5 * time.Second, Memory: 128 << 20, Calls: 7},
+	})
+	type wrapper struct{ *bubblewrap.Sandbox }
+	for _, box := range []sandbox.Sandbox{box, wrapper{box}} {
+		with := offered(t, nil).WithPrograms(&spec.Spec{CodeExecution: &spec.CodeExecution{}}, box)
+		if description := with.Shown[len(with.Shown)-1].Description; !strings.Contains(description, want) {
+			t.Errorf("%T: the description is %q", box, description)
+		}
+	}
 }
 
 func TestWithPrograms_OffersRunCodeIfEnabled(t *testing.T) {
