@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/approval/elicitation"
 	"github.com/psych-systems/psych-go/internal/base/visible"
-	"github.com/psych-systems/psych-go/internal/core/elicitation"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 )

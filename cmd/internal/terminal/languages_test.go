@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/core/elicitation"
+	"github.com/psych-systems/psych-go/approval/elicitation"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/psych-systems/psych-go/approval/elicitation"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/core/elicitation"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/approval/elicitation"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/core/elicitation"
 )
 
 // MCP method names.

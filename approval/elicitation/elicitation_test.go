@@ -9,8 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/psych-systems/psych-go/approval/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/elicitation"
 )
 
 // form returns a form request with the key "who".
