@@ -34,7 +34,7 @@ type HeaderValue struct {
 	Public bool `yaml:"public"`
 }
 
-// SetShorthand implements [strictyaml.Shorthand].
+// SetShorthand decodes the short form in a file: a string is the header's literal value.
 func (v *HeaderValue) SetShorthand(literal string) { *v = HeaderValue{Value: literal} }
 
 // CredentialPlacement returns the canonical name of the header that carries the server's

@@ -44,10 +44,10 @@ type SkillFile struct {
 	Base64 string `yaml:"base64"`
 }
 
-// SetShorthand implements strictyaml.Shorthand: a string is a path.
+// SetShorthand decodes the short form in a file: a string is a path.
 func (s *Skill) SetShorthand(path string) { *s = Skill{Path: path} }
 
-// SetShorthand implements strictyaml.Shorthand: a string is the file's text.
+// SetShorthand decodes the short form in a file: a string is the file's text.
 func (f *SkillFile) SetShorthand(text string) { *f = SkillFile{Text: text} }
 
 // ReadSkills reads the skill at the root of fsys, or all skills below it, for [Spec.Skills]. The warnings name what

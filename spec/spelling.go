@@ -8,10 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// SetShorthand implements document.Shorthand: "model: gpt-6.2-sol" sets the model ID.
+// SetShorthand decodes the short form in a file: "model: gpt-6.2-sol" sets the model ID.
 func (m *Model) SetShorthand(id string) { *m = Model{Model: id} }
 
-// SetShorthand implements document.Shorthand: a string is a model ID at the primary endpoint.
+// SetShorthand decodes the short form in a file: a string is a model ID at the primary endpoint.
 func (f *Fallback) SetShorthand(id string) { *f = Fallback{Model: id} }
 
 // withStandardSpellings returns a copy in which alternative spellings are replaced. It

@@ -1,6 +1,6 @@
 package spec
 
-// WhyNot implements strictyaml.Explainer.
+// WhyNot returns advice for the error about an unknown field in a file, or "".
 func (Spec) WhyNot(field string) string {
 	switch field {
 	case "mcpServers", "servers":
@@ -23,7 +23,7 @@ func (Spec) WhyNot(field string) string {
 	}
 }
 
-// WhyNot implements strictyaml.Explainer.
+// WhyNot returns advice for the error about an unknown field in a file, or "".
 func (Model) WhyNot(field string) string {
 	switch field {
 	case "max_tokens", "max_completion_tokens":
@@ -35,7 +35,7 @@ func (Model) WhyNot(field string) string {
 	}
 }
 
-// WhyNot implements strictyaml.Explainer.
+// WhyNot returns advice for the error about an unknown field in a file, or "".
 func (Server) WhyNot(field string) string {
 	switch field {
 	case "command", "args", "env":

@@ -34,7 +34,7 @@ type Deps struct {
 	// Delivery is middleware that runs before the actor records a request as pending, so that fault injection can
 	// simulate a lost message. A message that it drops is neither routed nor responded to.
 	Delivery []actor.ReceiverMiddleware
-	// Observe receives the actor's supervision decisions; see [supervise.Watch].
+	// Observe receives the actor's supervision decisions.
 	Observe func(supervision.Event)
 }
 

@@ -17,6 +17,8 @@ type declaration struct {
 	visible bool
 	// signature holds the syntax that callers depend on.
 	signature []ast.Node
+	// doc is the text of its comments, including that of its group.
+	doc string
 }
 
 // signatures returns each declaration of a package that callers can reach, with an internal type that it mentions, or
@@ -86,7 +88,7 @@ func importsInternal(file *ast.File, qualifier string) bool {
 func declarationsOf(decl ast.Decl) (all []declaration) {
 	switch decl := decl.(type) {
 	case *ast.FuncDecl:
-		d := declaration{name: decl.Name.Name, visible: decl.Name.IsExported(), signature: []ast.Node{decl.Type}}
+		d := declaration{name: decl.Name.Name, visible: decl.Name.IsExported(), signature: []ast.Node{decl.Type}, doc: decl.Doc.Text()}
 		if decl.Recv != nil {
 			d.owner = typeName(decl.Recv.List[0].Type)
 		}
@@ -95,10 +97,10 @@ func declarationsOf(decl ast.Decl) (all []declaration) {
 		for _, spec := range decl.Specs {
 			switch spec := spec.(type) {
 			case *ast.TypeSpec:
-				all = append(all, typeDeclarations(spec)...)
+				all = append(all, typeDeclarations(spec, decl.Doc.Text()+spec.Doc.Text())...)
 			case *ast.ValueSpec:
 				for i, name := range spec.Names {
-					d := declaration{name: name.Name, visible: name.IsExported()}
+					d := declaration{name: name.Name, visible: name.IsExported(), doc: decl.Doc.Text() + spec.Doc.Text() + spec.Comment.Text()}
 					if spec.Type != nil {
 						d.signature = []ast.Node{spec.Type}
 					} else if decl.Tok == token.VAR && i < len(spec.Values) {
@@ -113,8 +115,8 @@ func declarationsOf(decl ast.Decl) (all []declaration) {
 }
 
 // typeDeclarations returns a type, and its fields or interface methods.
-func typeDeclarations(spec *ast.TypeSpec) (all []declaration) {
-	own := declaration{name: spec.Name.Name, visible: true}
+func typeDeclarations(spec *ast.TypeSpec, doc string) (all []declaration) {
+	own := declaration{name: spec.Name.Name, visible: true, doc: doc}
 	if spec.TypeParams != nil {
 		own.signature = append(own.signature, spec.TypeParams)
 	}
@@ -129,11 +131,12 @@ func typeDeclarations(spec *ast.TypeSpec) (all []declaration) {
 	}
 	for _, member := range members {
 		signature := []ast.Node{member.Type}
+		doc := member.Doc.Text() + member.Comment.Text()
 		if len(member.Names) == 0 { // an embedded type promotes its members, even if it is unexported
-			all = append(all, declaration{owner: own.name, name: typeName(member.Type), visible: true, signature: signature})
+			all = append(all, declaration{owner: own.name, name: typeName(member.Type), visible: true, signature: signature, doc: doc})
 		}
 		for _, name := range member.Names {
-			all = append(all, declaration{owner: own.name, name: name.Name, visible: name.IsExported(), signature: signature})
+			all = append(all, declaration{owner: own.name, name: name.Name, visible: name.IsExported(), signature: signature, doc: doc})
 		}
 	}
 	return append(all, own)

@@ -29,8 +29,15 @@ type Store struct {
 
 var _ membership.Leases = (*Store)(nil)
 
-// Open opens the store as [pgdatabase.Open] does. The database user needs permission to
+// Open connects to a database, and creates or migrates the store's tables. The database user needs permission to
 // create the schema psych_cluster, or tables in it if it exists.
+//
+// The URL has the form postgres://USER:PASSWORD@HOST:PORT/DATABASE, with pgx's parameters, such as sslmode and
+// pool_max_conns. Missing values come from the environment, as in libpq (PGPASSWORD, PGPASSFILE). The password file and the
+// certificates are read again for each new connection.
+//
+// Open fails with failure.SpecInvalid for an invalid URL, rejected credentials or a newer schema. If the server is
+// unreachable, it fails with failure.Internal without retrying. Errors never contain the URL or a password.
 func Open(ctx context.Context, url string) (*Store, error) {
 	database, err := pgdatabase.Open(ctx, url, pgdatabase.Options{
 		What:       "the membership store",
