@@ -61,7 +61,7 @@ func (p *program) doctorModel(ctx context.Context, selected spec.Model) error {
 		return err
 	}
 	defer release()
-	rt, err := psych.New(options)
+	rt, err := options.NewRuntime()
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func relaxStoredPolicy(ctx context.Context, rt *psych.Runtime, tenant string) er
 
 // doctorOptions returns options that apply the tenants' model policy and keys, but not
 // their restrictions on Specs, the approval rules or the Go policy.
-func (p *program) doctorOptions(d *deployment.Deployment, code string) (options psych.Options, err error) {
+func (p *program) doctorOptions(d *deployment.Deployment, code string) (options deployment.Options, err error) {
 	options = d.Options()
 	if options.Model, options.Models, err = d.Models(); err != nil {
 		return options, err

@@ -15,7 +15,6 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
-	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
@@ -187,7 +186,7 @@ func (p *program) evaluate(ctx context.Context, f evalFlags, specFile string, pa
 		}
 	}
 	suite := f.suite
-	suite.Config = bridge.Config(options)
+	suite.Config = options.EngineConfig()
 	suite.Progress = p.trialPrinter("")
 	report := suite.Run(ctx, cases)
 	if f.baseline == "" {

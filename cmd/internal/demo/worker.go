@@ -76,8 +76,8 @@ func openRuntime(ctx context.Context, directory string, adjust func(*psych.Optio
 	}
 	options := deployed.Options()
 	options.Store = store
-	adjust(&options)
-	runtime, err := psych.New(options)
+	adjust(&options.Options)
+	runtime, err := options.NewRuntime()
 	if err != nil {
 		_ = store.Close()
 		return nil, nil, err

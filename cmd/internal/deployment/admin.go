@@ -53,7 +53,7 @@ func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger, onlyReads bo
 // UseStored makes a runtime use the deployment's stored policies and secrets, even if its Runs stay
 // in memory. A diagnostic command continues with a warning if the store cannot be opened. Call
 // release after closing the runtime.
-func (d *Deployment) UseStored(ctx context.Context, options *psych.Options, diagnostic bool) (release func(), err error) {
+func (d *Deployment) UseStored(ctx context.Context, options *Options, diagnostic bool) (release func(), err error) {
 	// Only warn about unusable keys. A durable token store reports them when it is opened, and without one
 	// only stored secrets need the keys.
 	if options.SecretKeys, err = d.tokenKeys(); err != nil {

@@ -59,7 +59,7 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 	if err := runtime.SetRetention(journal.Retention{}); err != nil {
 		return err
 	}
-	if err := runtime.Reload(options.Tenants, options.Approvals, options.Egress); err != nil {
+	if err := runtime.Engine.Reload(options.Tenants, options.Approvals, options.Egress); err != nil {
 		return cmp.Or(err, runtime.SetRetention(retention))
 	}
 	runtime.SetPins(pins)

@@ -25,7 +25,7 @@ func startWithTimeouts(t testing.TB, timeouts string, server spec.Server) (*psyc
 	options := loaded.Options()
 	options.Model = psych.UseModel(harness.ScriptFollower{})
 	options.Approvals = harness.NoApprovals
-	runtime := harness.Start(t, options)
+	runtime := harness.Start(t, options.Options)
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, server), harness.Steps("crm__write {}"))
 	testfail.On(t, err)
 	return runtime, run

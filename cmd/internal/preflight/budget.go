@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
@@ -15,7 +15,7 @@ import (
 )
 
 // checkPrices reports the models that a cost limit forbids because they have no price.
-func (j *findings) checkPrices(definition spec.Spec, options psych.Options, tenants []string) {
+func (j *findings) checkPrices(definition spec.Spec, options deployment.Options, tenants []string) {
 	for _, candidate := range definition.Model.Candidates() {
 		endpoint := cmp.Or(candidate.Endpoint, policy.DefaultModel)
 		if _, priced := budget.FindPrice(options.Prices[endpoint], candidate.Model); priced {
@@ -34,7 +34,7 @@ func (j *findings) checkPrices(definition spec.Spec, options psych.Options, tena
 }
 
 // warnAboutWebhooks reports blocked URLs and unusable signing secrets.
-func (c *checker) warnAboutWebhooks(options psych.Options) {
+func (c *checker) warnAboutWebhooks(options deployment.Options) {
 	for _, name := range slices.Sorted(maps.Keys(options.Tenants)) {
 		tenant := options.Tenants[name]
 		for _, key := range slices.Sorted(maps.Keys(tenant.Webhooks)) {

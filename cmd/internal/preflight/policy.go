@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -50,12 +49,10 @@ func checkPolicy(version spec.Version, d *deployment.Deployment) (findings, erro
 	options := d.Options()
 	var found findings
 	policies := map[string]egress.Policy{}
-	settings := map[string]policy.Tenant{}
 	for name, tenant := range options.Tenants {
 		policies[name] = egress.Policy{DenyHosts: tenant.DenyHosts}
-		settings[name] = policy.Tenant(tenant)
 	}
-	rules, err := policy.New(settings)
+	rules, err := policy.New(options.Tenants)
 	if err != nil {
 		return found, err
 	}
@@ -116,7 +113,7 @@ func (j *findings) checkServers(servers []spec.Server, d *deployment.Deployment,
 }
 
 // checkTenant checks one server against one tenant's policy.
-func (j *findings) checkTenant(rules *policy.Policy, name string, tenant psych.Tenant, server spec.Server) {
+func (j *findings) checkTenant(rules *policy.Policy, name string, tenant policy.Tenant, server spec.Server) {
 	use, err := policy.UseOfServer(name, server)
 	if err == nil {
 		err = rules.Check(use)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 
 	"go.uber.org/zap"
@@ -77,9 +78,7 @@ func liftedRestrictions(configured *policy.Policy, d *deployment.Deployment, fou
 			tenants[name] = settings
 		}
 	}
-	for name, tenant := range d.Options().Tenants {
-		tenants[name] = policy.Tenant(tenant)
-	}
+	maps.Copy(tenants, d.Options().Tenants)
 	current := update.Policy()
 	var lifted []string
 	for _, name := range keys(tenants) {
