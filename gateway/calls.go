@@ -55,7 +55,7 @@ func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte,
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
-		defer v.sessions.Subscribe(ctx, v.logger, v.address(m.ID, true), func([]byte) { cancel() })()
+		defer v.sessions.Subscribe(ctx, v.engine.Logger, v.address(m.ID, true), func([]byte) { cancel() })()
 	}
 	execute := c.execute
 	if v.asAgent {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"net/http"
 
-	"go.uber.org/zap"
-
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
@@ -62,7 +60,6 @@ type Gateway struct {
 	tenantListeners fair.Slots[string]
 	// agentCalls counts each tenant's calls of agents in progress.
 	agentCalls fair.Slots[string]
-	logger     *zap.Logger
 	// audit is the runtime's audit feed, or nil.
 	audit *auditfeed.Feed
 	// listening is done once EndListening has been called.
@@ -88,7 +85,6 @@ func New(options Options) *Gateway {
 		g.engine = bridge.Engine(options.Runtime)
 		g.sessions = mcpserver.NewSessions(g.engine.Data.SessionKey)
 		g.authority.Erasures = g.engine.Registry
-		g.logger = g.engine.Logger
 		g.audit = g.engine.Audit
 		g.authority.Logger = g.engine.Logger
 	}

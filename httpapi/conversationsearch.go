@@ -78,7 +78,7 @@ func (a *API) findOwnConversations(r request, filter journal.Filter, text string
 
 // ownTitles returns the titles of the caller's conversations, by the name of their note.
 func (a *API) ownTitles(r request) (map[string]string, error) {
-	notes, err := a.service(r).Features().Notes.NotesWithPrefix(r.Context(), r.caller.Scope, inventory.Title.Name(""))
+	notes, err := a.engine.Features.Notes.NotesWithPrefix(r.Context(), r.caller.Scope, inventory.Title.Name(""))
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return nil, runstore.Failure(err)
 	}
@@ -118,5 +118,5 @@ func (a *API) conversationContains(r request, found titledConversation, text str
 
 // isEncrypted reports whether the store encrypts conversations, and so cannot search them by text.
 func (a *API) isEncrypted(r request) bool {
-	return storeext.EncryptionOf(a.service(r).Features().Internal).On
+	return storeext.EncryptionOf(a.engine.Features.Internal).On
 }

@@ -78,7 +78,7 @@ func (a *API) readiness(ctx context.Context, h *health, checks func(context.Cont
 		h.latest.Warnings = []string{noWorkerWarning}
 	}
 	// A process whose audit feed fails still serves reads and chats, so the check for load balancers only warns.
-	if err := a.auditFeed().Err(); err != nil && h == &a.healthWithoutModel {
+	if err := a.audit.Err(); err != nil && h == &a.healthWithoutModel {
 		h.latest.Warnings = append(h.latest.Warnings, err.Error())
 	}
 	h.at = time.Now()

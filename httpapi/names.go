@@ -45,7 +45,7 @@ func (a *API) rememberName(r *http.Request, caller access.Caller) {
 	ctx, cancel := context.WithTimeout(fair.WithTenant(r.Context(), caller.Scope.Tenant), nameTimeout)
 	defer cancel()
 	note, _ := json.Marshal(caller.DisplayName) // a string can always be encoded
-	notes := a.service(request{Request: r, caller: caller}).Features().Notes
+	notes := a.engine.Features.Notes
 	err := notes.ReplaceNote(ctx, caller.Scope, inventory.UserName.Name(), note, inventory.UserName.Lifetime)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		a.Logger.Debug("cannot store a user's name", zap.Error(err))
@@ -63,7 +63,7 @@ func (a *API) readNames(r request) (response, error) {
 		return response{}, invalid("principal may be given at most %d times", maxNamesPerRead)
 	}
 	managesTenant := r.caller.Is(access.Admin) && tenant == r.caller.Scope.Tenant
-	notes := a.service(r).Features().Notes
+	notes := a.engine.Features.Notes
 	names := map[string]json.RawMessage{}
 	for _, principal := range query["principal"] {
 		scope, err := messages.NewScope(tenant, principal)

@@ -12,26 +12,23 @@ import (
 // inlineTypes are the media types that a browser can display without running anything.
 var inlineTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp"}
 
-// readPart responds with an image or file from a Run, identified by its digest. It looks for the digest in that Run's
-// records instead of fetching it directly from the store, so a caller who knows the digest of another user's file
-// cannot read it.
+// readPart responds with an image or file from a Run, identified by its digest.
 func (a *API) readPart(r request, found journal.Summary) (response, error) {
 	digest := r.PathValue("digest")
-	part, err := a.runs.FindPart(r.Context(), found.RunID, digest)
+	part, err := a.runs.ReadPart(r.Context(), found.RunID, digest)
 	if err != nil {
 		return response{}, err
 	}
 	if part.Digest == "" {
 		return response{}, notFound("run " + found.RunID + " has no part " + digest)
 	}
-	data, err := a.runs.PartData(r.Context(), part)
 	mediaType := "application/octet-stream"
 	disposition := "attachment"
 	if slices.Contains(inlineTypes, part.MediaType) {
 		mediaType = part.MediaType
 		disposition = "inline"
 	}
-	return response{stream: func(w http.ResponseWriter) { writeContent(w, mediaType, disposition, part.Name, data) }}, err
+	return response{stream: func(w http.ResponseWriter) { writeContent(w, mediaType, disposition, part.Name, part.Data) }}, nil
 }
 
 // writeContent writes untrusted content with headers that keep a browser from running it.

@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/skill"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -107,7 +108,7 @@ func (a *API) skillFiles(r request, version spec.Version) (root filetree.Root, f
 		}
 		return heldSkill{texts: texts, dir: dir}, files, dir, nil
 	}
-	root = a.service(r).Skill(skills[i])
+	root = skillstore.Root{Store: storeext.Find[journal.SkillStore](a.engine.Store), Skills: skills[i : i+1]}
 	files, err = root.List(r.Context(), dir)
 	if _, removed := errors.AsType[*journal.UnknownDocument](err); removed {
 		err = notFound(err.Error())

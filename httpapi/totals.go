@@ -63,7 +63,7 @@ func (a *API) totalsPage(r request, scope messages.Scope, page admin.Page) (rows
 	if err != nil {
 		return nil, "", err
 	}
-	engine := a.service(r).Engine
+	engine := a.engine
 	stored, err := engine.Features.Internal.Totals(r.Context(), scope, after, page.Limit)
 	if err != nil {
 		return nil, "", runstore.Failure(err)
@@ -149,11 +149,11 @@ func (a *API) correctTotal(r request) (response, error) {
 			Detail: body.Reason,
 		},
 	}
-	amount, err := a.service(r).Features().Internal.CorrectTotal(r.Context(), correction)
+	amount, err := a.engine.Features.Internal.CorrectTotal(r.Context(), correction)
 	if err == nil {
 		correction.Audit.Detail = "" // the reason is free text, which the feed must not have
 		_, record := correction.Apply(amount - difference)
-		a.auditFeed().AddAuditRecord(record)
+		a.audit.AddAuditRecord(record)
 	}
 	switch {
 	case errors.Is(err, totals.ErrNoTotal):

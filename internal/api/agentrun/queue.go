@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"reflect"
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
@@ -94,7 +93,7 @@ func (r Runs) oldest(ctx context.Context, filter journal.Filter, status journal.
 	var found []journal.RunInfo
 	filter.Limit = customPageSize
 	for {
-		page, err := r.searchOrList(ctx, filter)
+		page, err := r.SearchOrList(ctx, filter)
 		if err != nil {
 			return nil, err
 		}
@@ -110,19 +109,4 @@ func (r Runs) oldest(ctx context.Context, filter journal.Filter, status journal.
 			return found, nil
 		}
 	}
-}
-
-// searchOrList is like [Runs.Search], but also works without search if the filter has only a Query and Since. It then
-// ignores Since.
-func (r Runs) searchOrList(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	found, err := r.Search(ctx, filter)
-	isBasic := reflect.DeepEqual(filter, journal.Filter{Query: filter.Query, Since: filter.Since})
-	if !errors.Is(err, errors.ErrUnsupported) || !isBasic {
-		return found, err
-	}
-	summaries, err := r.store.Runs(ctx, filter.Query)
-	for _, summary := range summaries {
-		found = append(found, journal.RunInfo{Summary: summary})
-	}
-	return found, runstore.Failure(err)
 }

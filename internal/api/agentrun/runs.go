@@ -131,10 +131,10 @@ func (r Runs) Imported(ctx context.Context, id string, count int) ([]model.Messa
 	return state.Conversation[:min(count, len(state.Conversation))], nil
 }
 
-// FindPart returns the description of an image or file in a Run's records, or the zero Part if none has the digest. The
+// findPart returns the description of an image or file in a Run's records, or the zero Part if none has the digest. The
 // store can fetch any Run's content by digest. Looking the digest up in this Run's records first keeps a caller from
 // reading another Run's content.
-func (r Runs) FindPart(ctx context.Context, id, digest string) (model.Part, error) {
+func (r Runs) findPart(ctx context.Context, id, digest string) (model.Part, error) {
 	for record, err := range r.Records(ctx, id, 0, journal.DetailAbridged) {
 		if err != nil {
 			return model.Part{}, runstore.Failure(err)
@@ -145,6 +145,17 @@ func (r Runs) FindPart(ctx context.Context, id, digest string) (model.Part, erro
 		}
 	}
 	return model.Part{}, nil
+}
+
+// ReadPart returns an image or file of a Run with its content in Data, or the zero Part if the Run has none with the digest.
+func (r Runs) ReadPart(ctx context.Context, id, digest string) (model.Part, error) {
+	part, err := r.findPart(ctx, id, digest)
+	if part.Digest == "" {
+		return model.Part{}, err
+	}
+	part.Data, err = r.PartData(ctx, part)
+	part.StoredBytes = 0
+	return part, err
 }
 
 // PartData returns the bytes of an image or file that a record refers to. It fetches them from the store if the record
@@ -161,7 +172,7 @@ func (r Runs) AttachmentData(ctx context.Context, id string, part model.Part) (_
 		part.StoredBytes, err = r.features.Internal.PartSize(ctx, part.Digest)
 	}
 	if errors.Is(err, errors.ErrUnsupported) { // a custom store reports the size only in an abridged record
-		part, err = r.FindPart(ctx, id, part.Digest)
+		part, err = r.findPart(ctx, id, part.Digest)
 	}
 	if err != nil {
 		return nil, runstore.Failure(err)

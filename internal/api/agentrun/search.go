@@ -3,6 +3,7 @@ package agentrun
 import (
 	"context"
 	"errors"
+	"reflect"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
@@ -73,4 +74,19 @@ func filtered[T any](r Runs, filter journal.Filter, query func() ([]T, error)) (
 func (r Runs) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.UsageTotal, error) {
 	totals, err := r.features.Ledger.Usage(ctx, query)
 	return totals, runstore.Failure(err)
+}
+
+// SearchOrList is like [Runs.SearchForDisplay], but also works without search if the filter has only a Query and Since.
+// It then ignores Since, and sets only each Run's Summary.
+func (r Runs) SearchOrList(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
+	found, err := r.SearchForDisplay(ctx, filter)
+	isBasic := reflect.DeepEqual(filter, journal.Filter{Query: filter.Query, Since: filter.Since})
+	if !errors.Is(err, errors.ErrUnsupported) || !isBasic {
+		return found, err
+	}
+	summaries, err := r.List(ctx, filter.Query)
+	for _, summary := range summaries {
+		found = append(found, journal.RunInfo{Summary: summary})
+	}
+	return found, err
 }

@@ -81,16 +81,6 @@ func knownLinks(ctx context.Context, store journal.Store, head *journal.RunInfo)
 	return storeext.InternalOf(store).Links(ctx, head.Conversation, maxLine)
 }
 
-// OwnLine is like [Line] for one of the scope's conversations. id is the ID of the conversation or of any of its root
-// Runs. The error for another Scope's conversation is the same as for one that does not exist.
-func (s *Service) OwnLine(ctx context.Context, scope messages.Scope, id string) ([]string, error) {
-	head, err := s.Find(ctx, scope, id)
-	if err != nil {
-		return nil, err
-	}
-	return Line(ctx, s.Store, s.Features.Searcher, head.Conversation)
-}
-
 // Find is like [Service.Resolve], but fails with [ErrUnknown] if the scope has no such conversation.
 func (s *Service) Find(ctx context.Context, scope messages.Scope, id string) (*journal.RunInfo, error) {
 	head, err := s.Resolve(ctx, scope, id)

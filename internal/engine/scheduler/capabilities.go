@@ -75,7 +75,7 @@ func (p Provided) check(definition spec.Spec) error {
 	}
 	for _, name := range definition.Tools {
 		if !p.AnyHostTool && !slices.Contains(p.HostTools, name) {
-			return unsupported("Spec %q names host tool %q, which is not registered in Options.Tools", definition.Name, name)
+			return unsupported("Spec %q names host tool %q, which this program does not have (in Go, Options.Tools)", definition.Name, name)
 		}
 	}
 	if definition.Memory != nil && !p.MemoryStore {

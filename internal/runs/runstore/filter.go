@@ -2,6 +2,7 @@ package runstore
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -24,14 +25,25 @@ var Statuses = []string{
 	string(journal.StateCompleted), string(journal.StateFailed), string(journal.StateAborted), string(journal.StateAbandoned),
 }
 
-var errUnknown = errors.New("is unknown; use spec, version, tool, feedback, warning, tenant, principal, status, failed, kind, since, until, metadata.KEY, conversation, q, before or limit")
+// filterNames lists the parameters that [ParseFilter] reads.
+const filterNames = "spec, version, tool, feedback, warning, tenant, principal, status, failed, kind, since, until, metadata.KEY, conversation, q, before or limit"
+
+var errUnknown = errors.New("is unknown")
 
 // ParseFilter returns the filter that query parameters describe. A duration is an age, so since=24h means 24 hours
-// before now. An unknown, repeated or malformed parameter is a [failure.InvalidArguments] that names it.
-func ParseFilter(query url.Values, now time.Time) (journal.Filter, error) {
+// before now. An unknown, repeated or malformed parameter is a [failure.InvalidArguments] that names it. others lists
+// the parameters that the caller reads itself.
+func ParseFilter(query url.Values, now time.Time, others ...string) (journal.Filter, error) {
 	var filter journal.Filter
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if err := set(&filter, name, query[name], now); err != nil {
+		if slices.Contains(others, name) {
+			continue
+		}
+		err := set(&filter, name, query[name], now)
+		if errors.Is(err, errUnknown) {
+			err = fmt.Errorf("%w; use %s", err, strings.Join(append(slices.Clip(others), filterNames), ", "))
+		}
+		if err != nil {
 			return filter, invalid("the filter %.80q %v", name, err)
 		}
 	}
