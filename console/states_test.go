@@ -43,6 +43,20 @@ func TestQueue_IsOrderedByTheAgeOfItsWaits(t *testing.T) {
 	newBank(t).play("states.js", "waitAgain")
 }
 
+func TestQueue_IsOrderedAcrossItsPages(t *testing.T) {
+	newBank(t).play("queue.js", "waitAgainInLongQueue")
+}
+
+func TestQueue_KeepsACardThatAnOlderWaitHasPushedOut(t *testing.T) {
+	newBank(t).play("queue.js", "pushCardOut")
+}
+
+func TestQueue_SaysWhenItCannotSortAllRuns(t *testing.T) {
+	b := newBank(t)
+	b.play("queue.js", "exceedLimit")
+	checkAccessible(t, b.page)
+}
+
 func TestApprove_SaysThatAMessageHasPutTheCallOff(t *testing.T) {
 	b := newBank(t)
 	b.play("states.js", "approveBehindMessage")

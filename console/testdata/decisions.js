@@ -95,14 +95,14 @@ export async function fillQueue(page, given) {
   const reason = page.getByLabel("Reason to deny").nth(19);
   await reason.fill("Typed");
 
-  // An older Run starts to wait, so the last card is no longer among the oldest 20.
+  // An older Run starts to wait. Its wait is the newest, so it belongs at the end of the last page.
   await page.request.get(given.gate);
   await eventually(async () => assert.equal((await read(page, late)).status, "suspended"));
   await poll(page);
-  await seeOrders([...first, 0]);
+  await seeOrders(first);
   assert.equal(await reason.inputValue(), "Typed");
   await follow(page, "Next page");
-  await seeOrders([20, 21]);
+  await seeOrders([21, 0]);
 }
 
 /** @type {Scenario} */
