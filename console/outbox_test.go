@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 func playOutbox(t *testing.T, steps ...string) {
@@ -28,6 +29,16 @@ func TestOutbox_SurvivesAReload(t *testing.T) {
 
 func TestOutbox_ReturnsARejectedMessageWithThoseBehindIt(t *testing.T) {
 	playOutbox(t, "rejectFirstMessage")
+}
+
+func TestOutbox_DoesNotTakeARejectedRepeatForAnUnsentMessage(t *testing.T) {
+	for _, step := range []string{"rejectRepeat", "rejectRepeatElsewhere", "delayRepeat", "cancelLimitedRepeat", "expireDuringRepeatedUpload"} {
+		t.Run(step, func(t *testing.T) {
+			s := newFixture(t)
+			s.publish(spec.Spec{Name: "writer", Files: true})
+			scenario(t, s.signIn("ann", drive.Look{}), "outbox.js", step, nil, nil)
+		})
+	}
 }
 
 func TestOutbox_AsksBeforeItSendsAnOldMessage(t *testing.T) {

@@ -105,6 +105,93 @@ export async function rejectFirstMessage(page) {
   assert.deepEqual(await received(page, "ann"), [["hello"]]);
 }
 
+/**
+ * Loses the response to the page's next message, and returns a function that waits for its repeat.
+ * @param {Page} page
+ */
+async function loseAndHoldRepeat(page) {
+  const repeat = await holdNext(page);
+  await page.route(sends, loseResponse, { times: 1 }); // the last route comes first
+  return repeat;
+}
+
+/** @param {Route} route @param {number} status */
+const refuse = (route, status) => route.fulfill({ status, json: { error: { message: "This is not allowed." } } });
+
+/** @param {Page} page @param {string[]} expected */
+const seeLastReceived = (page, expected) => eventually(async () => assert.deepEqual((await received(page, "ann")).at(-1), expected));
+
+/** @type {Scenario} */
+export async function rejectRepeat(page) {
+  await openChat(page, "ann", "support", "hello");
+  await seeIdle(page);
+  const repeat = await loseAndHoldRepeat(page);
+  await type(page, "refund it");
+  await refuse(await repeat(), 403);
+  await page.getByRole("alert").getByText(/may have arrived.*This is not allowed/).waitFor();
+  await see(page, "I read: refund it");
+  assert.equal(await messageBox(page).inputValue(), "refund it");
+  await type(page, "", "thanks"); // the user sends it again nevertheless
+  await seeLastReceived(page, ["hello", "refund it", "thanks"]);
+}
+
+/** @type {Scenario} */
+export async function rejectRepeatElsewhere(page) {
+  await openChat(page, "ann", "support", "hello");
+  const repeat = await loseAndHoldRepeat(page);
+  await type(page, "refund it");
+  const route = await repeat();
+  await visit(page, "runs");
+  await page.getByRole("heading", { name: "Runs" }).waitFor();
+  await refuse(route, 404);
+  assert.match(await page.locator(".notification").innerText(), /^Your message is back in its conversation.*may have arrived/);
+}
+
+/** @type {Scenario} */
+export async function delayRepeat(page) {
+  for (const status of [429, 401]) {
+    await openChat(page, "ann", "support", "hello");
+    const repeat = await loseAndHoldRepeat(page);
+    await type(page, "refund it", "thanks");
+    await refuse(await repeat(), status);
+    if (status === 401) await signIn(page, "ann");
+    await seeLastReceived(page, ["hello", "refund it", "thanks"]);
+    await sending(page).first().waitFor({ state: "detached" });
+    assert.equal(await messageBox(page).inputValue(), "");
+  }
+}
+
+/**
+ * Sends a file whose response is lost, and tries again with a result.
+ * @param {Page} page @param {number} status
+ */
+async function repeatUpload(page, status) {
+  await openChat(page, "ann", "writer", "hello");
+  const repeat = await loseAndHoldRepeat(page);
+  await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea") });
+  await say(page, "read this");
+  await press(page, "Try again to send");
+  await refuse(await repeat(), status);
+}
+
+/** @type {Scenario} */
+export async function cancelLimitedRepeat(page) {
+  await repeatUpload(page, 429);
+  await sending(page).getByText("This is not allowed.").waitFor();
+  await press(page, "Cancel sending");
+  await page.getByRole("alert").getByText("may have arrived").waitFor();
+}
+
+/** @type {Scenario} */
+export async function expireDuringRepeatedUpload(page) {
+  await repeatUpload(page, 401);
+  await signIn(page, "ann");
+  await page.locator(".notification").getByText("may have arrived").waitFor();
+  await page.getByRole("button", { name: "Remove receipt.txt" }).waitFor();
+  await type(page, "", "thanks");
+  await seeLastReceived(page, ["hello", "read this", "thanks"]);
+}
+
 /** @type {Scenario} */
 export async function waitTooLong(page) {
   await openChat(page, "ann", "support", "hello");

@@ -47,7 +47,8 @@ const silenceMS = 30_000;
 // A message that arrives much later may no longer be wanted. After this time, only the user can send it.
 const autoRetryMS = 5 * 60_000;
 
-const doubt = "The message had already left this device, so it may have arrived. If it does not appear, send it again.";
+const doubt = "The runtime has not confirmed the message, so it may have arrived. If it does not appear, send it again.";
+const earlierDoubt = "An earlier attempt was not confirmed, so the message may have arrived. Check that before you send it again.";
 
 /** @type {Entry[]} */
 let entries = [];
@@ -57,6 +58,9 @@ let owner;
 
 /** @type {WeakMap<Unsent, Entry>} The last message that has returned to each composer although it may have arrived. */
 const doubtful = new WeakMap();
+
+/** The outbox's key of a user whose upload has returned to its composer although it may have arrived, and who has not been told. */
+let untold = "";
 
 /** @param {Unsent} place */
 export const messagesAt = (place) => entries.filter((entry) => entry.place === place);
@@ -218,13 +222,16 @@ function accept(entry, run) {
 
 /**
  * The later messages may depend on a rejected one, and must not overtake it. So they return to the composer with it.
+ *
+ * A rejection says nothing about an earlier attempt whose response was lost: a proxy or a changed policy may reject the
+ * repeat before the runtime looks at its key.
  * @param {Entry} entry @param {unknown} error @param {string} reason
  */
 function reject(entry, error, reason) {
   entry.isPosting = false;
-  entry.mayHaveArrived = false;
   entry.onRejected?.(error);
-  takeBack(messagesAt(entry.place), reason);
+  takeBack(messagesAt(entry.place), entry.mayHaveArrived ? `${earlierDoubt} The last attempt failed: ${reason}` : reason);
+  if (entry.mayHaveArrived) refresh();
 }
 
 /**
@@ -235,7 +242,7 @@ function takeBack(some, reason) {
   entries = entries.filter((entry) => !some.includes(entry));
   for (const entry of some.toReversed()) {
     entry.sender?.abort();
-    const mayHaveArrived = entry.mayHaveArrived || mayHaveLeft(entry);
+    const mayHaveArrived = mayHaveLeft(entry);
     if (mayHaveArrived || entry.isPosting) doubtful.set(entry.place, { ...entry, mayHaveArrived, queuedAt: Date.now() });
     if (entry.typed) entry.place.prepend(entry.typed);
     entry.outcome?.reject(new Error(reason));
@@ -244,16 +251,17 @@ function takeBack(some, reason) {
   const place = some.find((entry) => entry.typed)?.place;
   if (!place || !reason) return;
   if (place.isShown) showResult({ kind: "failure", message: reason, place });
+  else if (some.some((entry) => entry.mayHaveArrived)) showResult({ kind: "failure", message: `Your message is back in its conversation. ${reason}` });
   else showResult({ kind: "failure", message: `Your message was not sent, and is back in its conversation. ${reason}` });
 }
 
 /**
- * The runtime ignores an incomplete request. But a short one may be complete before the browser reports any progress.
+ * The runtime ignores an incomplete request. But a short one may be complete before the browser reports any progress, and the
+ * progress says nothing about an earlier attempt.
  * @param {Entry} entry
  */
 function mayHaveLeft(entry) {
-  const wasPosted = entry.mayHaveArrived || Boolean(entry.isPosting);
-  return wasPosted && (!hasFiles(entry) || entry.fraction === 1);
+  return entry.mayHaveArrived || (Boolean(entry.isPosting) && (!hasFiles(entry) || entry.fraction === 1));
 }
 
 /** @param {Entry[]} some They belong to a composer on the page. */
@@ -283,6 +291,7 @@ export function resume(entry) {
 export function takeBackUploads() {
   const taken = queues().flatMap((queue) => (queue.some(hasFiles) ? queue.slice(queue.findIndex(hasFiles)) : []));
   takeBack(taken, "");
+  if (owner && taken.some((entry) => entry.mayHaveArrived)) untold = outboxKey(owner);
   return taken;
 }
 
@@ -303,9 +312,14 @@ export function openOutbox(caller) {
     movedAt: Date.now(),
   }));
   const incomplete = takeBackUploads();
-  if (incomplete.length === 0) return;
-  const advice = incomplete.some((entry) => entry.mayHaveArrived) ? "It may have arrived. If it does not appear, attach" : "Attach";
-  showResult({ kind: "warning", message: `A message was interrupted, and is back in its conversation without its files. ${advice} them and send it again.` });
+  const mayHaveArrived = untold === outboxKey(caller);
+  untold = "";
+  if (incomplete.length > 0) {
+    const advice = mayHaveArrived ? "It may have arrived. If it does not appear, attach" : "Attach";
+    showResult({ kind: "warning", message: `A message was interrupted, and is back in its conversation without its files. ${advice} them and send it again.` });
+  } else if (mayHaveArrived) {
+    showResult({ kind: "warning", message: `A message is back in its conversation. ${earlierDoubt}` });
+  }
 }
 
 /** Stops sending, because the next token may be another user's. The stored messages remain for their owner. */
