@@ -33,7 +33,12 @@ const payDefinition = `{"name":"pay","annotations":{"destructiveHint":true},` +
 
 func newBank(t *testing.T) bank {
 	t.Helper()
-	s := newFixture(t)
+	return openBank(newFixture(t))
+}
+
+func openBank(s *fixture) bank {
+	t := s.t
+	t.Helper()
 	opened, open := context.WithCancel(t.Context())
 	gate := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { open() }))
 	t.Cleanup(gate.Close)

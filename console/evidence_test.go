@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -33,6 +31,8 @@ func (s *fixture) storedPolicy(tenant string) string {
 	return string(stored.Policy)
 }
 
+func closeIdleSoon(options *psych.Options) { options.MCP.IdleClose = time.Second }
+
 // awaitNoConnection waits until the pool has closed all connections for being idle.
 func (s *fixture) awaitNoConnection() {
 	s.t.Helper()
@@ -46,10 +46,7 @@ func (s *fixture) awaitNoConnection() {
 }
 
 func TestServers_StayFailedWhileIdleUntilATestSucceeds(t *testing.T) {
-	chromium := useBrowser(t)
-	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
-	testfail.On(t, err)
-	s := newFixtureWith(t, chromium, store, func(options *psych.Options) { options.MCP.IdleClose = time.Second })
+	s := newFixture(t, closeIdleSoon)
 	failForBob := func() {
 		s.shop.Stop()
 		if _, err := s.runtime.Probe(t.Context(), psych.Scope{Tenant: "globex", Principal: "bob"}, psych.ProbeTarget{Name: "shop", URL: s.shop.URL()}); err == nil {

@@ -87,14 +87,14 @@ const dropDefinition = `{"name":"drop","title":"Delete an order","description":"
 	`"annotations":{"destructiveHint":true,"title":"Not shown"}}`
 
 // newFixture starts a shop server, a server that requires user authorization, and one that is down.
-func newFixture(t *testing.T) *fixture {
+func newFixture(t *testing.T, changes ...func(*psych.Options)) *fixture {
 	t.Helper()
 	chromium := useBrowser(t)
 	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newFixtureWith(t, chromium, store)
+	return newFixtureWith(t, chromium, store, changes...)
 }
 
 // newFixtureWith is newFixture on a given store, which it closes when the test ends.

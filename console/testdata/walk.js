@@ -28,6 +28,8 @@ class Walk {
   approved = new Set();
   /** @type {RegExp | undefined} The result of the last action, if that may have one. */
   result;
+  /** The URL that stops and starts the server "ledger". */
+  control = "";
   #count = 100; // all numbers have the same width, and so all cards the same height
 
   next() {
@@ -53,8 +55,9 @@ const step = (take) => (page, { seed }) => {
 };
 
 /** @type {Scenario} */
-export async function begin(page) {
+export async function begin(page, { control }) {
   const walk = new Walk();
+  walk.control = control;
   walks.set(page, walk);
   await page.addInitScript(observePointer);
   await page.reload();
@@ -259,6 +262,52 @@ export const testServers = step(async (page, walk, random) => {
     walk.result = result;
     await eventually(async () => assert.deepEqual((await resultsOf(page)).map((text) => result.test(text) || text), [true]));
   }
+});
+
+// Evidence
+
+/**
+ * Waits until the runtime has closed its connections to the ledger, and then compares the pages with what the last use has shown.
+ * @param {Page} page @param {Random} random @param {boolean} hasFailed
+ */
+async function checkIdleLedger(page, random, hasFailed) {
+  await eventually(async () => {
+    /** @type {{connections: Connection[]}} */
+    const { connections } = await (await request(page, "cho", "/connections")).json();
+    assert.deepEqual(connections.filter(({ server, state }) => server === "ledger" && state !== "closed"), []);
+  });
+  // Each visit loads the connections again, so a page cannot pass with what it had before they closed.
+  for (const view of ["overview", "servers"]) {
+    await visit(page, view);
+    if (random.below(2) === 0) await page.reload();
+    await page.getByRole("heading", { name: view, level: 1 }).waitFor();
+    const row = page.getByRole("listitem").filter({ hasText: "ledger" });
+    const failure = row.filter({ hasText: /Failed when last used.*last tried/ }).locator("time");
+    const noFailure = view === "overview" ? page.getByText("No server is known to be failing.") : row.getByText("not connected yet");
+    await eventually(async () => assert.ok(await (hasFailed ? failure : noFailure).isVisible(), `${view} must show the last use of the idle server`));
+  }
+}
+
+/** @param {Page} page @param {Walk} walk @param {Fault} fault @param {RegExp} result It is shown if the response arrives. */
+async function testLedger(page, walk, fault, result) {
+  walk.network.plan = [fault];
+  await page.getByRole("button", { name: "Test ledger" }).click();
+  const expected = fault === "delay" ? result : /^Your last action got no response/;
+  await eventually(async () => assert.deepEqual((await resultsOf(page)).map((text) => expected.test(text) || text), [true]));
+}
+
+// Neither time, nor a repair that no one has tried, nor a Test that was never sent shows that a failed server works.
+export const leaveFailureIdle = step(async (page, walk, random) => {
+  const arrive = () => random.pick(/** @type {const} */ (["delay", "lose response"]));
+  await visit(page, "servers");
+  await page.request.get(walk.control + "/stop");
+  await testLedger(page, walk, arrive(), /refused/);
+  await checkIdleLedger(page, random, true);
+  await page.request.get(walk.control + "/start");
+  await testLedger(page, walk, "lose request", /^$/);
+  await checkIdleLedger(page, random, true);
+  await testLedger(page, walk, arrive(), /^The server is reachable/);
+  await checkIdleLedger(page, random, false);
 });
 
 // Checks
