@@ -36,6 +36,20 @@ func TestGuard_DoesNotPauseForScrollingOrDistantText(t *testing.T) {
 	d.checkCalled("refund", refundOf(6))
 }
 
+func TestGuard_DoesNotPauseForTheChoiceOfASeries(t *testing.T) {
+	b := newBankWithSeries(t)
+	b.play("guard.js", "chooseSeries")
+	b.checkCalled("pay", `{"order":0}`, `{"order":1}`)
+}
+
+func TestGuard_DoesNotPauseForASelectionOfCalls(t *testing.T) {
+	d := newDesk(t)
+	scenario(t, d.page, "guard.js", "selectCalls", nil, nil)
+	if refunds := len(d.called("refund")); refunds != 12 {
+		t.Errorf("the desk has received %d refunds, want 12", refunds)
+	}
+}
+
 func refundOf(order int) string {
 	return fmt.Sprintf(`{"order":%d,"amount":15,"currency":"EUR","reason":"broken"}`, order)
 }

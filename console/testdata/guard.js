@@ -243,3 +243,48 @@ export async function scrollAndStream(page) {
   await see(page, "desk__refund is approved.");
   await awaitEnd(page, last);
 }
+
+/**
+ * Clicks a button that has been usable since the clock stopped.
+ * @param {Locator} target
+ */
+async function clickAtOnce(target) {
+  await target.click({ force: true });
+  assert.equal(await target.page().getByText("Nothing was decided").count(), 0, "the user's own choice has moved the button");
+}
+
+/** @type {Scenario} */
+export async function chooseSeries(page) {
+  for (const [order, view] of ["waiting", "chat"].entries()) {
+    const run = await post(page, "cho", "/runs", { spec: "bank", input: `bank__pay {"order":${order}}`, wait: true });
+    await page.setViewportSize({ width: 1280, height: 600 }); // the chat is scrolled to its end
+    await visit(page, `${view}/${run.run_id}`);
+    await seeUsable(page, 1);
+    await stopClock(page);
+    await page.getByLabel("Also approve this tool's next calls").check();
+    await page.getByLabel("Number of calls").selectOption("10");
+    await clickAtOnce(button(page, "Approve"));
+    await see(page, "has approved up to 10 more calls");
+    await resumeClock(page);
+    await awaitEnd(page, run);
+  }
+}
+
+/** @type {Scenario} */
+export async function selectCalls(page) {
+  for (const [width, verb] of /** @type {const} */ ([[1280, "Approve"], [375, "Deny"]])) {
+    const run = await hold(page, Array.from({ length: 12 }, (_, order) => refund(width + order, 15)));
+    await page.setViewportSize({ width, height: 2400 }); // nothing needs to scroll
+    await visit(page, "waiting/" + run.run_id);
+    await seeUsable(page, 12);
+    const dialog = await openList(page, run);
+    await dialog.getByRole("button", { name: "Deny 0 calls", disabled: false }).waitFor();
+    await stopClock(page);
+    await dialog.getByRole("checkbox").last().check();
+    await press(page, "Select all");
+    await clickAtOnce(button(dialog, `${verb} 12 calls`));
+    await dialog.waitFor({ state: "detached" });
+    await resumeClock(page);
+    await awaitEnd(page, run);
+  }
+}

@@ -24,8 +24,9 @@ export function seriesChoice({ series: offer }, calls, setCalls) {
   const toggle = () => setCalls(calls > 0 ? 0 : counts[0]);
   return h("div", { class: "stack" },
     h("label", { class: "check" }, h("input", { type: "checkbox", checked: calls > 0, onChange: toggle }), "Also approve this tool's next calls"),
-    calls > 0 && h("div", { class: "row" },
-      select("Number of calls", String(calls), counts.map((count) => [String(count), `Up to ${plural(count, "call")}`]), (count) => setCalls(Number(count))),
+    // If this row appeared only with the tick, it would move Approve, which would then ignore the approver's next click.
+    h("fieldset", { class: "row", disabled: calls === 0 },
+      select("Number of calls", String(calls || counts[0]), counts.map((count) => [String(count), `Up to ${plural(count, "call")}`]), (count) => setCalls(Number(count))),
       h("span", { class: "muted" }, `with any arguments, in this conversation, for ${lifetime(offer.seconds)}`)));
 }
 
