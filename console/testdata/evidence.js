@@ -1,5 +1,6 @@
 // Scenarios for evidence_test.go and roundtrip_test.go.
 import assert from "node:assert/strict";
+import { isInView } from "./geometry.js";
 import { capture, editor, follow, press, say, see, seeRows, submit, visit, write } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
@@ -117,6 +118,8 @@ export async function tryInTenant(page, given) {
   await visit(page, "agent/biller");
   await page.getByLabel("Try it in the tenant").selectOption("globex");
   await see(page, "Its tools change that tenant's real data");
+  const send = page.getByRole("button", { name: "Send the message" });
+  assert.ok(await send.evaluate(isInView), "the choice of a tenant has pushed the message box off the screen");
   await say(page, "hello");
   await see(page, "I read: hello");
   await page.reload();

@@ -134,12 +134,13 @@ export function Workbench({ id, owner, caller, current }) {
   const actions = h("div", { class: "row" },
     edited && confirmButton("Discard", "edits", `Your edits of ${id || "the new agent"} will be lost.`, async () => change(reset)),
     h(DialogButton, { key: "publish", title: `Publish ${name || "the draft"}`, class: "primary small", disabled: !mayPublish, content: publish }, "Publish"));
-  return h(Fragment, null, warnings,
+  const tenantChoice = h("div", { class: "stack tenant" },
     caller.roles.includes("operator") && h(TenantChoice, {
       label: "Try it in the tenant", caller, only: owner === "*" ? undefined : owner, visited: draft.visited,
       choose: (visited) => change({ visited, conversation: undefined }),
     }),
-    draft.visited && draftVisitNotice(draft.visited),
+    draft.visited && draftVisitNotice(draft.visited));
+  return h(Fragment, null, warnings,
     h("div", { class: "columns run draft" },
       h("div", { class: "stack" },
         h(Panel, { title: ["Spec ", edited && badge("unpublished edits", "warn")], aside: actions }, h("div", { class: "padded stack" },
@@ -150,5 +151,5 @@ export function Workbench({ id, owner, caller, current }) {
       h(DraftChat, {
         route: routeOf("/drafts", { in_tenant: draft.visited }), definition: text, caller,
         conversation: draft.conversation, setConversation: (conversation) => change({ conversation }),
-      })));
+      }, tenantChoice)));
 }

@@ -8,9 +8,10 @@ import { code } from "../ui/text.js";
 /**
  * @param {{
  *   route: string, definition: string, caller: Caller, conversation?: string, setConversation: (id?: string) => void,
- * }} props
+ *   children?: Children,
+ * }} props The children are shown above the conversation.
  */
-export function DraftChat({ route, definition, caller, conversation, setConversation }) {
+export function DraftChat({ route, definition, caller, conversation, setConversation, children }) {
   const loaded = useConversation(conversation);
   // An operator confirms each URL at which a tenant's draft may use the operator's own grant or identity.
   const [consent, setConsent] = useState({ urls: /** @type {string[]} */ ([]), given: false });
@@ -24,7 +25,7 @@ export function DraftChat({ route, definition, caller, conversation, setConversa
   }
   const aside = conversation && h("button", { type: "button", class: "small", onClick: () => setConversation() }, "New chat");
   const welcome = empty("Send a message to try the draft.", "It runs as you, with real tools, rules and budgets. Its memory lasts only for this chat.");
-  return h(Panel, { title: "Try it", aside }, h(Thread, { conversation: loaded, caller, target, onDelivered, onRejected, welcome, isDraft: true },
+  return h(Panel, { title: "Try it", aside }, children, h(Thread, { conversation: loaded, caller, target, onDelivered, onRejected, welcome, isDraft: true },
     consent.urls.length > 0 && h("label", { class: "check" },
       h("input", { type: "checkbox", checked: consent.given, onChange: () => setConsent({ ...consent, given: !consent.given }) }),
       h("span", null, "Let this draft use my OAuth grants or identity for ", consent.urls.map((url) => [code(url), " "])))));
