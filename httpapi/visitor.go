@@ -31,7 +31,7 @@ func allowVisitors(pattern string, do operation) operation {
 	switch {
 	case slices.Contains(visitableRoutes, pattern):
 		identify = (*API).callerInChosenTenant
-	case strings.HasPrefix(pattern, http.MethodPost+" /v1/runs/{run}/"):
+	case strings.HasPrefix(pattern, http.MethodPost+" /v1/runs/{run}/"), strings.HasPrefix(pattern, http.MethodDelete+" /v1/runs/{run}/"):
 		identify = (*API).callerOfRun
 	default:
 		return do
