@@ -2,6 +2,7 @@
 import { messageOf, path, post, sleep, statusOf } from "../api.js";
 import { scopeName } from "../format.js";
 import { warn } from "../ui/controls.js";
+import { callerOn } from "./held.js";
 import { readRecords } from "./records.js";
 
 const retryMS = 2000;
@@ -91,7 +92,7 @@ export async function sendDecision(run, wait, caller, decision) {
     }
     if (!isInconclusive(error)) throw error;
     const end = await awaitEnd(run, wait);
-    if (isSameDecision(end, caller, decision)) return "";
+    if (isSameDecision(end, callerOn(run, caller), decision)) return "";
     if (end) throw new TooLate(describeEnd(end, run, wait) || "The request no longer waits.", { cause: error });
     throw new Error(`Your decision on ${subjectOf(wait)} has not been recorded. Decide again. ${messageOf(error)}`, { cause: error });
   }

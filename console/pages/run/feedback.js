@@ -9,6 +9,7 @@ import { person } from "../ui/person.js";
 import { download } from "../ui/preview.js";
 import { badge } from "../ui/status.js";
 import { facts, text, time } from "../ui/text.js";
+import { callerOn } from "./held.js";
 
 const scores = /** @type {const} */ ([
   { score: 1, count: "positive", label: "Good", symbol: "thumbs-up", tone: "good" },
@@ -48,10 +49,11 @@ export function scoreBadges(counts) {
  */
 export function Rating({ run, caller }) {
   const route = routeOf(run.run_id);
-  const own = ownOf(useFeedback(run).data, caller);
+  const rater = callerOn(run, caller);
+  const own = ownOf(useFeedback(run).data, rater);
   /** @param {number} score */
   async function choose(score) {
-    const stored = ownOf(await listFeedback(run.run_id), caller); // another tab may have added a comment
+    const stored = ownOf(await listFeedback(run.run_id), rater); // another tab may have added a comment
     if (stored?.score !== score) await post(route, { score, comment: stored?.comment });
     else if (stored.comment) notify("This feedback has a comment. Open the comment to remove both.");
     else await request("DELETE", route);
