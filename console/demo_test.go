@@ -55,5 +55,5 @@ func TestDemo_SavesTheManualsScreenshots(t *testing.T) {
 	url, token := startDemo(t)
 	page := browser.Open(t, drive.Look{})
 	signIn(t, page, url, token)
-	scenario(t, page, "manual.js", "saveImages", object{"directory": *images}, nil)
+	scenario(t, page, "manual.js", "saveImages", object{"directory": *images, "token": token}, nil)
 }

@@ -1,8 +1,34 @@
 // Saves the manual's screenshots, for "make screenshots".
-import { editor, editorText, follow, press, say, see, visit, write } from "./helpers.js";
+import assert from "node:assert/strict";
+import { editor, editorText, follow, post, press, say, see, visit, write } from "./helpers.js";
+
+/** @import { Page } from "playwright-core" */
+
+/**
+ * Publishes two Versions of the agent "orders", and runs and rates each. Two of the second one's 16 Runs fail, because the
+ * demo's model cannot finish an essay.
+ * @param {Page} page @param {string} token
+ */
+async function runTwoVersions(page, token) {
+  const url = new URL("/v1/specs/", page.url()).href;
+  const headers = { Authorization: "Bearer " + token };
+  const { definition } = await (await page.request.get(url + "support", { headers })).json();
+  const versions = [
+    { instructions: definition.instructions, essays: 0, answers: 24, scores: [1, 1, 1, -1], condition: {} },
+    { instructions: "Answer in great detail.", essays: 2, answers: 14, scores: [1, -1, -1], condition: { "If-Match": "*" } },
+  ];
+  for (const { instructions, essays, answers, scores, condition } of versions) {
+    const data = { ...definition, name: "orders", instructions };
+    const published = await page.request.put(url + "orders", { headers: Object.assign({}, headers, condition), data });
+    assert.ok(published.ok(), await published.text());
+    const inputs = [...Array(answers).fill("Where is order 1043?"), ...Array(essays).fill("Write an essay.")];
+    const runs = await Promise.all(inputs.map((input) => post(page, token, "/runs", { spec: "orders", input, wait: true })));
+    for (const [i, score] of scores.entries()) await post(page, token, `/runs/${runs[i].run_id}/feedback`, { score });
+  }
+}
 
 /** @type {import("./helpers.js").Scenario} */
-export async function saveImages(page, { directory }) {
+export async function saveImages(page, { directory, token }) {
   /** @param {string} name @param {string} text The page is complete once it shows this. */
   async function save(name, text) {
     await see(page, text);
@@ -16,8 +42,6 @@ export async function saveImages(page, { directory }) {
   await save("console-runs", "Next page");
   await visit(page, "supervision");
   await save("console-supervision", "Catalogue age");
-  await visit(page, "agent/support?tab=versions");
-  await save("console-versions", "Turns per Run");
 
   await visit(page, "chat?agent=support");
   await say(page, "Has order 1043 shipped?");
@@ -43,4 +67,8 @@ export async function saveImages(page, { directory }) {
   await say(page, "Hello!");
   await page.getByRole("button", { name: "Good response" }).waitFor();
   await save("console-draft", "Be brief.");
+
+  await runTwoVersions(page, token); // it comes last, so that the other pages show only the demo's own data
+  await visit(page, "agent/orders?tab=versions");
+  await save("console-versions", "12.5%");
 }
