@@ -14,12 +14,12 @@ async function runTwoVersions(page, token) {
   const headers = { Authorization: "Bearer " + token };
   const { definition } = await (await page.request.get(url + "support", { headers })).json();
   const versions = [
-    { instructions: definition.instructions, essays: 0, answers: 24, scores: [1, 1, 1, -1], condition: {} },
-    { instructions: "Answer in great detail.", essays: 2, answers: 14, scores: [1, -1, -1], condition: { "If-Match": "*" } },
+    { instructions: definition.instructions, essays: 0, answers: 24, scores: [1, 1, 1, -1] },
+    { instructions: "Answer in great detail.", essays: 2, answers: 14, scores: [1, -1, -1] },
   ];
-  for (const { instructions, essays, answers, scores, condition } of versions) {
+  for (const [position, { instructions, essays, answers, scores }] of versions.entries()) {
     const data = { ...definition, name: "orders", instructions };
-    const published = await page.request.put(url + "orders", { headers: Object.assign({}, headers, condition), data });
+    const published = await page.request.put(url + "orders", { headers: position === 0 ? headers : { ...headers, "If-Match": "*" }, data });
     assert.ok(published.ok(), await published.text());
     const inputs = [...Array(answers).fill("Where is order 1043?"), ...Array(essays).fill("Write an essay.")];
     const runs = await Promise.all(inputs.map((input) => post(page, token, "/runs", { spec: "orders", input, wait: true })));
