@@ -114,6 +114,10 @@ func TestSignOut_LeavesTheAddress(t *testing.T) {
 	scenario(t, newFixture(t).signIn("ann", drive.Look{}), "ordinary.js", "signOutInChat", nil, nil)
 }
 
+func TestChat_LeavesTheFocusWithTheUserWhileItLoads(t *testing.T) {
+	scenario(t, newFixture(t).signIn("ann", drive.Look{}), "ordinary.js", "actWhileAgentsLoad", nil, nil)
+}
+
 func TestChat_HasLargeTouchTargets(t *testing.T) {
 	newBank(t).play("ordinary.js", "measureTouchTargets")
 }

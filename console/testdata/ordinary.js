@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { openChat, openNewChat, received, seeCalls, seeIdle, signIn } from "./chatting.js";
 import { geometryProblems } from "./geometry.js";
-import { capture, eventually, follow, press, say, see, submit } from "./helpers.js";
+import { capture, eventually, follow, press, say, see, submit, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -169,4 +169,20 @@ export async function measureTouchTargets(page, given) {
   await press(page, /^Menu/);
   await capture(page, given, "touch-menu");
   assert.deepEqual(await small(), []);
+}
+
+/** @type {Scenario} */
+export async function actWhileAgentsLoad(page) {
+  await visit(page, "chat");
+  for (const control of [page.getByRole("button", { name: "Menu", exact: true }), page.getByRole("searchbox")]) {
+    /** @type {PromiseWithResolvers<void>} */
+    const clicked = Promise.withResolvers();
+    await page.route("**/v1/specs", (route) => clicked.promise.then(() => route.continue()).catch(() => {})); // the reload may end a request
+    await page.reload();
+    await control.click();
+    clicked.resolve();
+    await page.locator(".welcome").waitFor();
+    assert.ok(await control.evaluate((element) => element === document.activeElement), `${control} has lost the focus`);
+    await page.unrouteAll({ behavior: "wait" });
+  }
 }

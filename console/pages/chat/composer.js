@@ -64,8 +64,10 @@ export function Composer({ send, stop, isStopping, hasModes, focusKey, unsent, c
     };
   }, [unsent]);
   useLayoutEffect(() => {
+    // The agents may load after the user has opened the menu or started a search, which losing the focus would interrupt.
+    const isUserElsewhere = document.activeElement?.matches("[type=search], .popup:has(.popup-content) *");
     // On a phone, the focus would open a keyboard that covers the conversation.
-    if (focusKey !== undefined && !isTouch()) box.current?.focus();
+    if (focusKey !== undefined && !isTouch() && !isUserElsewhere) box.current?.focus();
   }, [focusKey]);
 
   /** @param {Iterable<File>} added */
