@@ -2,6 +2,7 @@ package runstore
 
 import (
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,14 @@ func TestParseFilter_AcceptsDurationsDatesAndTimestamps(t *testing.T) {
 		if got := filter.Until.Format(time.RFC3339Nano); err != nil || got != want {
 			t.Errorf("%s: got %s, %v; want %s", text, got, err, want)
 		}
+	}
+}
+
+func TestParseFilter_ListsTheCallersParametersToo(t *testing.T) {
+	query := url.Values{"waiting": {"true"}, "wating": {"true"}}
+	_, err := ParseFilter(query, now, "waiting")
+	if err == nil || !strings.Contains(err.Error(), `"wating" is unknown; use waiting, spec, `) {
+		t.Errorf("got %v", err)
 	}
 }
 
