@@ -176,6 +176,13 @@ func (b *breaker) allowListing() error {
 	return nil
 }
 
+// endListingPause makes [breaker.allowListing] succeed until the server fails again.
+func (b *breaker) endListingPause() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.failedAt = time.Time{}
+}
+
 // openError returns the error for a rejected request. The caller holds b.mu.
 func (b *breaker) openError(why error) error {
 	if hint, _ := errors.AsType[backoff.Hint](b.last); hint.Interrupted {

@@ -150,6 +150,25 @@ func TestMachine_RotatedSecretSkipsBackoff(t *testing.T) {
 	}
 }
 
+func TestMachine_OnlyAFreshListingOfARunSkipsBackoff(t *testing.T) {
+	for name, test := range map[string]struct {
+		request *messages.GetCatalogue
+		want    slotState
+	}{
+		"an ordinary listing": {&messages.GetCatalogue{RunId: "run"}, stateBackingOff},
+		"a fresh one":         {&messages.GetCatalogue{Fresh: true}, stateBackingOff},
+		"a Run's fresh one":   {&messages.GetCatalogue{RunId: "run", Fresh: true}, stateConnecting},
+	} {
+		m := newMachine(limits{calls: 1, waiting: 1, callTime: time.Minute})
+		m.onGetCatalogue(asked("first"), &messages.GetCatalogue{}, begin)
+		m.onDialed("", m.slots[""].epoch, errInterrupted, begin)
+		m.onGetCatalogue(asked("second"), test.request, begin)
+		if m.state() != test.want {
+			t.Errorf("after %s the slot is %s, want %s", name, m.state(), test.want)
+		}
+	}
+}
+
 // A full queue does not stop a call on an open session, so each private session could add to the queue when it is lost.
 func TestMachine_RequeuedCallsAreLimited(t *testing.T) {
 	m, now := newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute}), begin.Add(2*time.Second)
