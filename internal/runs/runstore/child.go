@@ -69,6 +69,8 @@ type Delegation struct {
 	LikelyRests bool
 	// ReservedMS and SpareMS are for the child's [journal.Parent].
 	ReservedMS, SpareMS int64
+	// CatchUpUntil is for the child's [journal.RunStarted]. It is set if a schedule's catch_up still limits the parent's waits.
+	CatchUpUntil time.Time
 	// files lists the files under the parent's /files, from which the call may pass some to the child.
 	files []journal.File
 	// rootSeq is for the child's [journal.Parent].
@@ -148,6 +150,7 @@ func (d Delegation) Start(parent spec.Version, deadline time.Time) (journal.RunS
 		Memory:       d.Parent.Memory,
 		TimeZone:     messagecontext.Zone(version, cmp.Or(d.ParentZone, parent.TimeZone())),
 		Draft:        d.Parent.Draft,
+		CatchUpUntil: d.CatchUpUntil,
 	}, version
 }
 

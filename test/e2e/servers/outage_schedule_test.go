@@ -18,11 +18,17 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 	t.Parallel()
 	down := mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting")
 	busy := mcptest.TooMany("1")
+	ofWrite := mcptest.CallOf("write")
+	const read, write, drop = "shop__read {}", "shop__write {}", "shop__drop {}"
+	const justInTime = 9900 * time.Millisecond
+	byHelper := func(step string) string { return fmt.Sprintf(`helper {"task":%q}`, harness.Steps(step)) }
 	for name, test := range map[string]struct {
 		outage time.Duration
 		// failing selects the requests that get the response with during the outage.
 		failing string
 		with    mcptest.Behaviour
+		// steps holds the Run's calls, if they are more than one write.
+		steps []string
 		// byHelper means that only a sub-agent uses the server.
 		byHelper bool
 		// isCached means that an earlier Run has listed the server's tools.
@@ -30,32 +36,47 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 		status   string
 		writes   int32
 	}{
-		"a short outage":           {outage: 7 * time.Second, failing: mcptest.Any, with: down, status: "completed", writes: 1},
-		"a long outage":            {outage: time.Minute, failing: mcptest.Any, with: down, status: "failed"},
-		"a short one, cached":      {outage: 7 * time.Second, failing: mcptest.Any, with: down, isCached: true, status: "completed", writes: 1},
-		"a long one, cached":       {outage: time.Minute, failing: mcptest.Any, with: busy, isCached: true, status: "failed"},
-		"a long rate limit":        {outage: time.Minute, failing: mcptest.Any, with: busy, status: "failed"},
-		"after the first response": {outage: time.Minute, failing: mcptest.CallOf("write"), with: busy, status: "completed", writes: 1},
-		"in a sub-agent":           {outage: time.Minute, failing: mcptest.Any, with: down, byHelper: true, status: "completed", writes: 1},
+		"a short outage":      {outage: 7 * time.Second, failing: mcptest.Any, with: down, status: "completed", writes: 1},
+		"just in time":        {outage: justInTime, failing: mcptest.Any, with: down, status: "completed", writes: 1},
+		"a long outage":       {outage: time.Minute, failing: mcptest.Any, with: down, status: "failed"},
+		"a short one, cached": {outage: justInTime, failing: mcptest.Any, with: down, isCached: true, status: "completed", writes: 1},
+		"a long one, cached":  {outage: time.Minute, failing: mcptest.Any, with: busy, isCached: true, status: "failed"},
+		"a long rate limit":   {outage: time.Minute, failing: mcptest.Any, with: busy, status: "failed"},
+
+		"a short one at the first call": {outage: 8 * time.Second, failing: ofWrite, with: busy, status: "completed", writes: 1},
+		"a long one at the first call":  {outage: time.Minute, failing: ofWrite, with: busy, status: "failed"},
+		"a long one after a read":       {outage: time.Minute, failing: ofWrite, with: busy, steps: []string{read, write}, status: "failed"},
+		"a long one after a write": {
+			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{drop, write}, status: "completed", writes: 1,
+		},
+
+		"a short one in a sub-agent":       {outage: justInTime, failing: mcptest.Any, with: down, byHelper: true, status: "completed", writes: 1},
+		"a long one in a sub-agent":        {outage: time.Minute, failing: mcptest.Any, with: down, byHelper: true, status: "completed"},
+		"a long one at a sub-agent's call": {outage: time.Minute, failing: ofWrite, with: busy, byHelper: true, status: "completed"},
+		"in a sub-agent, after its parent's write": {
+			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{drop, byHelper(write)}, status: "completed", writes: 1,
+		},
+		"after a sub-agent's write": {
+			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{byHelper(drop), write}, status: "completed", writes: 1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
 				shop := harness.NewLedger(t, mcptest.Cache(time.Hour, "private"))
-				agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})
-				input := harness.Steps("shop__write {}")
-				if test.byHelper {
-					helper := agent.Spec()
-					agent = harness.Agent(t, func(s *spec.Spec) { s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}} })
-					input = harness.Steps(fmt.Sprintf(`helper {"task":%q}`, input))
-				}
-				runtime := harness.Start(t, psych.Options{
-					Store:     harness.NewStore(t),
-					Model:     psych.UseModel(harness.ScriptFollower{}),
-					MCP:       &psych.MCP{},
-					Approvals: harness.NoApprovals,
+				helper := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()}).Spec()
+				agent := harness.Agent(t, func(s *spec.Spec) {
+					s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
+					if !test.byHelper {
+						s.MCPServers = helper.MCPServers
+					}
 				})
-				runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
-				go runtime.Serve(t.Context())
+				input := harness.Steps(write)
+				if test.byHelper {
+					input = harness.Steps(byHelper(write))
+				} else if test.steps != nil {
+					input = harness.Steps(test.steps...)
+				}
+				runtime := serveSchedules(t, agent)
 
 				ann := psych.Scope{Tenant: "acme", Principal: "ann"}
 				if test.isCached {
@@ -76,12 +97,51 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 				shop.On(test.failing)
 				time.Sleep(2 * time.Minute)
 
-				read, err := schedules.Get(t.Context(), created.ID)
+				after, err := schedules.Get(t.Context(), created.ID)
 				check(t, err)
-				if len(read.Recent) != 1 || read.Recent[0].Status != test.status || shop.Writes.Load() != test.writes {
-					t.Errorf("got %+v after %d writes", read.Recent, shop.Writes.Load())
+				if len(after.Recent) != 1 || after.Recent[0].Status != test.status || shop.Writes.Load() != test.writes {
+					t.Errorf("got %+v after %d writes", after.Recent, shop.Writes.Load())
 				}
 			})
 		})
 	}
+}
+
+// Each Run fails at its first call, after ten seconds. Five ordinary failures in a row would pause the schedule.
+func TestSchedule_IsNotPausedByRunsThatEndAtCatchUp(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		shop := harness.NewLedger(t)
+		shop.On(mcptest.CallOf("write"), mcptest.TooMany("1"))
+		agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})
+		runtime := serveSchedules(t, agent)
+
+		schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
+		input := harness.Steps("shop__write {}")
+		settings := journal.ScheduleSettings{Spec: "agent", Input: input, Cron: "* * * * *", CatchUp: journal.CatchUp(10 * time.Second)}
+		created, err := schedules.Create(t.Context(), settings)
+		check(t, err)
+		time.Sleep(6*time.Minute + 30*time.Second)
+		shop.On(mcptest.CallOf("write"))
+		time.Sleep(time.Minute)
+
+		after, err := schedules.Get(t.Context(), created.ID)
+		check(t, err)
+		if after.PausedReason != "" || shop.Writes.Load() != 1 {
+			t.Errorf("got %+v after %d writes", after, shop.Writes.Load())
+		}
+	})
+}
+
+// serveSchedules starts a runtime whose schedules can name the Spec "agent".
+func serveSchedules(t testing.TB, agent spec.Version) *psych.Runtime {
+	runtime := harness.Start(t, psych.Options{
+		Store:     harness.NewStore(t),
+		Model:     psych.UseModel(harness.ScriptFollower{}),
+		MCP:       &psych.MCP{},
+		Approvals: harness.NoApprovals,
+	})
+	runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
+	go runtime.Serve(t.Context())
+	return runtime
 }
