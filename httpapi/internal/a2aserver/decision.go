@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 const approvalHint = `Reply "approve" or "deny".`
@@ -196,7 +197,17 @@ func (h *Handler) readDecisions(message *a2a.Message, run *agentrun.Snapshot) ([
 		decided := slices.IndexFunc(waits, func(wait agentrun.Wait) bool { return wait.CallID == d.CallID })
 		decisions[i].Seen = waits[decided].Seq
 	}
-	return decisions, h.Check(run.Started.Scope, decisions...) // before the message is noted
+	return decisions, h.checkDecisions(run.Started.Scope, decisions) // before the message is noted
+}
+
+// checkDecisions is like [agentrun.Service.Check], but lets no caller approve without a role. Elsewhere, a user may confirm the
+// repeat of their own call. An A2A caller is usually another model, which may be the one that keeps repeating it.
+func (h *Handler) checkDecisions(owner messages.Scope, decisions []agentrun.Decision) error {
+	approves := slices.ContainsFunc(decisions, func(d agentrun.Decision) bool { return d.Action == waitkind.Approve })
+	if approves && !h.Caller.Approves(owner) {
+		return runstore.ErrNotApprover
+	}
+	return h.Check(owner, decisions...)
 }
 
 func decisionFromText(text string, wait agentrun.Wait) (d agentrun.Decision, err error) {

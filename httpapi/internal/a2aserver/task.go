@@ -185,6 +185,9 @@ func describeWaits(run *agentrun.Snapshot) []*a2a.Part {
 	if len(waits) == 0 {
 		return nil
 	}
+	for i := range waits {
+		waits[i].UserMayApprove = false // see [Handler.checkDecisions]
+	}
 	text := waits[0].Describe()
 	if waits[0].Kind == waitkind.Approval {
 		text += "\n" + approvalHint

@@ -253,6 +253,30 @@ func TestOwnRepeat_NeedsAnApproverInTheGateway(t *testing.T) {
 	})
 }
 
+func TestOwnRepeat_NeedsAnApproverOverA2A(t *testing.T) {
+	for _, part := range []string{`{"text":"approve"}`, `{"data":{"approved":true}}`} {
+		harness.Virtual(t, func(t testing.TB) {
+			s, options := loseRefund(t)
+			n := s.start(options).serve()
+			send := func(id, task, part string) string {
+				const format = `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":` +
+					`{"messageId":%q,"taskId":%q,"role":"ROLE_USER","parts":[%s]}}}`
+				return n.post("ann", "/a2a/agent", fmt.Sprintf(format, id, task, part), "A2A-Version", "1.0").body
+			}
+			shown := send("1", "", fmt.Sprintf(`{"text":%q}`, inTurns(sameRefund)))
+			id := gjson.Get(shown, "result.task.id").Str
+			n.held(id, gate.AfterUnknown)
+			if strings.Contains(shown, "user_may_approve") {
+				t.Errorf("the task invites its caller to approve: %s", shown)
+			}
+			wantContains(t, send("2", id, part), "only an approver may approve")
+			s.wantRefunds(7)
+			wantContains(t, send("3", id, `{"text":"deny"}`), "TASK_STATE_COMPLETED")
+			s.wantRefunds(7)
+		})
+	}
+}
+
 func TestOwnRepeat_IsDecidedInEachChatProtocol(t *testing.T) {
 	input := inTurns(sameRefund)
 	waitID := regexp.MustCompile(`run_\w+-\d+-w\d+`)
