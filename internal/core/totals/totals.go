@@ -75,6 +75,13 @@ type ID struct {
 	Period   string `json:"period"`
 }
 
+// IsLike reports whether two totals differ at most in their date: both are days or both are months, of the same rule and owner.
+func (id ID) IsLike(other ID) bool {
+	isSameKind := len(id.Period) == len(other.Period)
+	other.Period = id.Period
+	return isSameKind && id == other
+}
+
 // Compare defines the order in which totals are locked and listed.
 func (id ID) Compare(other ID) int {
 	return cmp.Or(
@@ -109,7 +116,7 @@ type Charge struct {
 	Amount, Max Amount
 	// Waived means that an approver has let the call exceed Max.
 	Waived bool
-	// Expiry is that of the total's period.
+	// Expiry is when the total, and the record of what the call has added to it, may be deleted. It is at least [Period.Expiry].
 	Expiry time.Time
 }
 

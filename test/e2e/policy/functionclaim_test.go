@@ -158,3 +158,27 @@ func TestClaim_CountsInANewTotalAndOnlyOnceInAnOldOne(t *testing.T) {
 		})
 	}
 }
+
+// The store deletes a day's totals an hour after its end.
+func TestClaim_OnALaterDayIsNotCountedAgain(t *testing.T) {
+	for _, afterMidnight := range []time.Duration{time.Minute, 61 * time.Minute} {
+		harness.Virtual(t, func(t testing.TB) {
+			midnight := totals.Day(time.Now()).End
+			time.Sleep(time.Until(midnight) - time.Minute)
+			s := newTill(t, false)
+			options := psych.Options{Store: harness.NewStore(t)}
+			rule := dailyRefunds(100, "user", journal.VerdictDeny)
+			rule.Tools = []string{"client__pay"}
+			b := s.startBackend(s.startExact(options, rule), "", []string{payOf("60")})
+			check(t, b.runtime.Close(t.Context()))
+
+			time.Sleep(time.Until(midnight) + afterMidnight)
+			for deleted := int64(1); deleted > 0; {
+				deleted = must(storeext.InternalOf(options.Store).DeleteTotals(t.Context(), totals.Deletion{Limit: 100}))(t)
+			}
+			b.node = s.startExact(options, rule)
+			b.execute(60)
+			s.startBackend(b.node, "", []string{payOf("100")}).execute(100)
+		})
+	}
+}
