@@ -398,6 +398,21 @@ func MapMember(object []byte, member string, replace func(value []byte) []byte) 
 	return append(out, '}')
 }
 
+// MapMembers returns an object with replace applied to each member, and without the members for which it returns nothing. It
+// returns any other value unchanged.
+func MapMembers(object []byte, replace func(name string, value []byte) []byte) []byte {
+	out := []byte{'{'}
+	err := EachMember(object, func(name, value []byte) {
+		if value = replace(string(name), value); len(value) > 0 {
+			out = AppendMember(out, string(name), value)
+		}
+	})
+	if err != nil {
+		return object
+	}
+	return append(out, '}')
+}
+
 // Member returns the value at a path of member names, or nil. The last of several members with one name counts.
 func Member(value []byte, path ...string) []byte {
 	for _, name := range path {

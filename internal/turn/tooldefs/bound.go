@@ -64,7 +64,7 @@ func (r *removal) follow(reference string, depth int) {
 // the same object.
 func (r *removal) without(schema []byte, at string, path []string) []byte {
 	inValue := func(value []byte) []byte { return withoutPath(value, path) }
-	return mapMembers(schema, func(keyword string, value []byte) []byte {
+	return rawjson.MapMembers(schema, func(keyword string, value []byte) []byte {
 		switch keyword {
 		case "properties":
 			return r.withoutProperty(value, at+"/properties/"+path[0], path)
@@ -92,7 +92,7 @@ func (r *removal) without(schema []byte, at string, path []string) []byte {
 
 // withoutProperty is like [removal.without], for the value of the keyword properties. at names the property path[0].
 func (r *removal) withoutProperty(properties []byte, at string, path []string) []byte {
-	return mapMembers(properties, func(name string, property []byte) []byte {
+	return rawjson.MapMembers(properties, func(name string, property []byte) []byte {
 		switch {
 		case name != path[0]:
 			return property
@@ -114,7 +114,7 @@ func withoutRequirement(keyword string, value []byte, name string) []byte {
 	case "dependentSchemas":
 		return withoutMembers(value, names)
 	case "dependentRequired", "dependencies":
-		return mapMembers(withoutMembers(value, names), func(_ string, list []byte) []byte { return withoutStrings(list, names) })
+		return rawjson.MapMembers(withoutMembers(value, names), func(_ string, list []byte) []byte { return withoutStrings(list, names) })
 	default:
 		return value
 	}
@@ -137,7 +137,7 @@ func mapAt(value []byte, pointer []string, replace func([]byte) []byte) []byte {
 		return mapAt(member, pointer[1:], replace)
 	}
 	if rawjson.FirstByte(value) != '[' {
-		return mapMembers(value, inMember)
+		return rawjson.MapMembers(value, inMember)
 	}
 	i := -1
 	return mapElements(value, func(element []byte) []byte {
@@ -169,7 +169,7 @@ func withMember(object []byte, name string, value []byte) []byte {
 }
 
 func withoutMembers(object []byte, names []string) []byte {
-	return mapMembers(object, func(name string, value []byte) []byte {
+	return rawjson.MapMembers(object, func(name string, value []byte) []byte {
 		if slices.Contains(names, name) {
 			return nil
 		}
@@ -191,22 +191,7 @@ func withoutStrings(list []byte, names []string) []byte {
 	return rest
 }
 
-// mapMembers replaces each value of an object, and omits the members for which replace returns nil. It returns any other
-// JSON value unchanged.
-func mapMembers(object []byte, replace func(name string, value []byte) []byte) []byte {
-	out := []byte{'{'}
-	err := rawjson.EachMember(object, func(name, value []byte) {
-		if value = replace(string(name), value); value != nil {
-			out = rawjson.AppendMember(out, string(name), value)
-		}
-	})
-	if err != nil {
-		return object
-	}
-	return append(out, '}')
-}
-
-// mapElements is like [mapMembers], for an array.
+// mapElements is like [rawjson.MapMembers], for an array.
 func mapElements(array []byte, replace func(element []byte) []byte) []byte {
 	var elements [][]byte
 	err := rawjson.EachElement(array, func(element []byte) {

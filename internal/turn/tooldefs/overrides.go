@@ -21,7 +21,7 @@ func WithDescriptions(schema json.RawMessage, descriptions map[string]string) js
 		}
 		return withMember(argument, "description", rawjson.AppendQuoted(nil, description))
 	}
-	return mapAt(schema, []string{"properties"}, func(properties []byte) []byte { return mapMembers(properties, describe) })
+	return mapAt(schema, []string{"properties"}, func(properties []byte) []byte { return rawjson.MapMembers(properties, describe) })
 }
 
 // HasArgument reports whether the properties of an input schema have an argument.
