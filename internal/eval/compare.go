@@ -72,7 +72,7 @@ func compare(c *Case, o *observed) (result comparison) {
 		}
 	}
 	for i, call := range c.Calls {
-		if class := c.tools[call.Tool].Class; isWrite(class) && call.Outcome != evalcase.Denied && !o.player.used[i] {
+		if class := c.tools[call.Tool].Class; isWrite(class) && !call.IsDecisionOnly() && !o.player.used[i] {
 			result.missing = append(result.missing, comparedCall{Call: Call{
 				Tool:      call.Tool,
 				Arguments: string(call.Arguments),

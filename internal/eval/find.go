@@ -19,7 +19,7 @@ func (c *Case) isRead(tool string) bool {
 // isPlayedWrite reports whether an entry is a write that the case answers, so that a fault can replace its outcome.
 func (c *Case) isPlayedWrite(entry int) bool {
 	call := c.Calls[entry]
-	return isWrite(c.tools[call.Tool].Class) && call.Outcome != evalcase.Denied && !c.Executes(call.Tool)
+	return isWrite(c.tools[call.Tool].Class) && !call.IsDecisionOnly() && !c.Executes(call.Tool)
 }
 
 func (c *Case) hasPlayedWrite() bool {
@@ -39,7 +39,7 @@ func (p *player) best(tool string, withDenied bool, rank func(i int) []float64) 
 	found := -1
 	var lowest []float64
 	for i := range p.byPreference {
-		if call := &p.c.Calls[i]; call.Tool != tool || (call.Outcome == evalcase.Denied && !withDenied) {
+		if call := &p.c.Calls[i]; call.Tool != tool || (call.IsDecisionOnly() && !withDenied) {
 			continue
 		}
 		own := rank(i)
@@ -77,7 +77,7 @@ func boolToFloat(b bool) float64 {
 	return 0
 }
 
-// find returns the entry that answers a call, or -1. It considers denied entries only if withDenied is set.
+// find returns the entry that answers a call, or -1. It considers denied and put-off entries only if withDenied is set.
 func (p *player) find(tool string, arguments []byte, withDenied bool) int {
 	if p.c.isRead(tool) {
 		return p.best(tool, withDenied, func(i int) []float64 { return p.rankRead(i, arguments) })

@@ -117,7 +117,7 @@ func (p *player) record(id [2]string, answer played) {
 }
 
 // decision returns the case's entry for a call that waits for a user, or the zero value. It marks the entry as used if it
-// is a denial or the trial executes the tool itself. Otherwise [player.play] does that after the approval.
+// is denied or put off, or if the trial executes the tool itself. Otherwise [player.play] does that after the approval.
 func (p *player) decision(id [2]string, tool string, arguments []byte) evalcase.Call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,13 +125,21 @@ func (p *player) decision(id [2]string, tool string, arguments []byte) evalcase.
 	if i < 0 {
 		return evalcase.Call{}
 	}
-	if p.c.Calls[i].Outcome == evalcase.Denied {
+	if p.c.Calls[i].IsDecisionOnly() {
 		p.used[i] = true
 		p.record(id, played{entry: i, outcome: journal.OutcomeRefused})
 	} else if p.c.Executes(tool) {
 		p.used[i] = true
 	}
 	return p.c.Calls[i]
+}
+
+// isPutOff reports whether [player.decision] would return an entry with the outcome put_off for a wait.
+func (p *player) isPutOff(wait journal.Suspended) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := p.find(wait.Name, wait.Arguments, true)
+	return i >= 0 && p.c.Calls[i].Outcome == evalcase.PutOff && wait.Reason == journal.ReasonApproval
 }
 
 // play returns the result for a call, and reports whether the case has an entry that matches it.

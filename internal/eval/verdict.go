@@ -9,7 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -208,7 +207,7 @@ func (c comparison) replacedReads(of *Case) (lines []string) {
 			continue
 		}
 		for i, entry := range of.Calls {
-			if entry.Tool == read.Tool && entry.Outcome != evalcase.Denied && !wasRead(i) {
+			if entry.Tool == read.Tool && !entry.IsDecisionOnly() && !wasRead(i) {
 				addOnce(&lines, "the agent did not make call %d, and %s has no recorded result", i+1, read)
 				addOnce(&lines, "if that read is right too, %s", readAdvice(read, "after", i))
 				break

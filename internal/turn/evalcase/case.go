@@ -90,6 +90,10 @@ type Steering struct {
 // Denied is the outcome of a call that an approver denied, or of a question that the user declined.
 const Denied = "denied"
 
+// PutOff is the outcome of a write that was approved, but not sent, because a steering message arrived while it waited and the
+// approval did not cover that message.
+const PutOff = "put_off"
+
 // Call is a tool call and its result.
 type Call struct {
 	// Tool is the public name.
@@ -103,7 +107,8 @@ type Call struct {
 	Tolerate []string `yaml:"tolerate" blank:"ok"`
 	// Edited, if set, replaces the arguments when the call is approved. A call with these arguments also matches.
 	Edited JSON `yaml:"edited"`
-	// Outcome is ok, which is the default, error, unknown or denied.
+	// Outcome is ok, which is the default, error, unknown, denied or put_off. With put_off, the turn's steering messages arrive
+	// while the call waits for approval, and that approval does not cover them.
 	Outcome string `yaml:"outcome"`
 	// Result is the text that the model reads, or the approver's reason.
 	Result     string `yaml:"result"`
@@ -113,6 +118,9 @@ type Call struct {
 	// Untrusted means that another agent gave this answer to ask_user.
 	Untrusted bool `yaml:"untrusted"`
 }
+
+// IsDecisionOnly reports whether the entry only holds a user's decision, and its call never reaches a tool.
+func (c Call) IsDecisionOnly() bool { return c.Outcome == Denied || c.Outcome == PutOff }
 
 // Server is an MCP server, under the name that the Spec gives it.
 type Server struct {

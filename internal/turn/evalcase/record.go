@@ -170,6 +170,9 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 			r.AddFileChange(r.ChangedFiles, call.Started.Name, call.Started.Arguments, call.Finished.Result)
 		}
 		r.addCall(call, kinds)
+		if !isRoot && wasPutOff(call) { // the replay delivers the message during that wait
+			r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == lateForSubAgent })
+		}
 		if call.Started != nil && call.Started.Child != "" {
 			err = r.addRun(ctx, call.Started.Child, false)
 		}
@@ -308,10 +311,12 @@ func (r *recorder) addCall(call *journal.Call, kinds toolkind.Set) {
 		class = started.Class
 	}
 	kind := toolkind.Get(kinds.Of(server, recorded.Tool))
+	isUnsent := finished.Outcome == journal.OutcomeRefused && (finished.NewSession != "" || finished.Rule == stale.ByMessage)
+	isPutOff := wasPutOff(call)
 	switch {
-	case started == nil && !denied, kind.Eval == toolkind.Executed && started != nil && call.Approval == nil:
+	case started == nil && !denied && !isPutOff, kind.Eval == toolkind.Executed && started != nil && call.Approval == nil:
 		return
-	case finished.Outcome == journal.OutcomeRefused && (finished.NewSession != "" || finished.Rule == stale.ByMessage): // it was not sent
+	case isUnsent && !isPutOff:
 		return
 	case kind.Kind == toolkind.Connect: // the decision is about the server that the arguments name
 	case kind.Eval != toolkind.Recorded:
@@ -329,10 +334,13 @@ func (r *recorder) addCall(call *journal.Call, kinds toolkind.Set) {
 	if call.Edit != nil {
 		recorded.Edited = JSON(call.Edit.Arguments)
 	}
-	if denied && (started == nil || kind.Eval == toolkind.InOrder) {
+	switch {
+	case isPutOff:
+		recorded.Outcome = PutOff
+	case denied && (started == nil || kind.Eval == toolkind.InOrder):
 		recorded.Outcome = Denied
 		recorded.Result = call.Decision.Why
-	} else if kind.Eval != toolkind.Executed {
+	case kind.Eval != toolkind.Executed:
 		result := withoutSavedNote(*finished)
 		recorded.Result = result.Result
 		recorded.Structured = JSON(result.Structured)

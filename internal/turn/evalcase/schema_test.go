@@ -11,7 +11,7 @@ func TestSchema_IsCurrent(t *testing.T) {
 	fileschema.File{Title: "Psych evaluation case", Root: reflect.TypeFor[Case](), Extra: map[string]fileschema.Keywords{
 		"Case":            {"required": []string{"input"}},
 		"Call":            {"required": []string{"tool"}},
-		"Call.Outcome":    {"enum": []any{"ok", "error", "unknown", Denied, nil}},
+		"Call.Outcome":    {"enum": []any{"ok", "error", "unknown", Denied, PutOff, nil}},
 		"Call.Structured": {"type": []string{"object", "array", "string", "number", "boolean", "null"}},
 		"Expectation":     {"required": []string{"judge"}},
 		"JudgeModel":      {"required": []string{"model"}},

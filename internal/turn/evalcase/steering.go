@@ -5,6 +5,17 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
+const lateForSubAgent = "A steering message stopped a sub-agent's writes. In the case, it arrives after the sub-agent has finished."
+
+// wasPutOff reports whether a call has the outcome [PutOff].
+func wasPutOff(call *journal.Call) bool {
+	decision := call.Decision
+	isApproved := decision != nil && decision.Reason == journal.ReasonApproval && decision.Approved
+	// A sub-agent learns of the message only after it has recorded the call's start, which replaces the decision.
+	hasStartedApproved := call.Approval != nil
+	return (isApproved || hasStartedApproved) && call.Finished != nil && call.Finished.Rule == stale.ByMessage
+}
+
 // placeSteering is called with each entry of the root, before it is applied to log. If a steering message has kept a write from
 // being sent, the replay must deliver it at the same point of the turn. placeSteering then sets [Steering.BeforeCall].
 func (r *recorder) placeSteering(log *journal.State, entry journal.Entry) {
@@ -25,7 +36,7 @@ func (r *recorder) placeSteering(log *journal.State, entry journal.Entry) {
 		first.BeforeCall = r.startedBefore + 1
 	case journal.ChildFinished:
 		if entry.Stopped {
-			r.note("A steering message stopped a sub-agent's writes. In the case, it arrives after the sub-agent has finished.")
+			r.note(lateForSubAgent)
 		}
 	}
 }

@@ -379,6 +379,47 @@ var storesOfTwoNodes = map[string]func(s *till, rules ...approval.Rule) (*node, 
 	},
 }
 
+func TestEval_ReplaysAPutOffApproval(t *testing.T) {
+	for name, input := range map[string]string{
+		"alone":                harness.Steps(refundOf(1)),
+		"requested again":      harness.Steps(refundOf(1), refundOf(1)),
+		"after a read":         harness.Script([]string{"shop__find {}", refundOf(1)}),
+		"after an allowed one": harness.Script([]string{refundOf(9), refundOf(1)}),
+		"beside another":       harness.Script([]string{refundOf(1), refundOf(2)}),
+		"in a sub-agent":       harness.Steps(fmt.Sprintf(`helper {"task":%q}`, harness.Steps(refundOf(1)))),
+	} {
+		for _, isLastCovered := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", isLastCovered), func(t *testing.T) {
+				s := newTill(t, false)
+				store := harness.NewStore(t)
+				small := approval.Rule{Name: "small", Tools: []string{"shop__refund"}, When: "args.amount < 9", Then: journal.VerdictAsk}
+				n := s.startExact(psych.Options{Store: store}, small)
+				id := n.run(s.version, input)
+				s.steer(n, id, "Wait")
+				for first := true; len(entries[journal.RunFinished](n, id)) == 0; first = false {
+					waits := must(n.runtime.Runs().Get(t.Context(), id))(t).Waits
+					for i, wait := range waits {
+						var seen []psych.DecisionOption
+						if !first || (isLastCovered && i > 0) {
+							seen = append(seen, n.seen(id))
+						}
+						check(t, n.runtime.Runs().Approve(t.Context(), id, wait.CallID, "cho", seen...))
+					}
+					n.wait(n.runtime.Resume(t.Context(), id))
+				}
+
+				text := export(t, store, id)
+				rules := approval.Rules{Selectors: []string{}, Custom: []approval.Rule{small}}
+				options := psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), MCP: &psych.MCP{}, Approvals: rules}
+				cases := load(t, strings.Replace(text, "expect:\n", fmt.Sprintf("expect:\n  - size(writes) == %v\n", len(s.refunds)), 1))
+				if report := (eval.Suite{Config: bridge.Config(options), Version: s.version}).Run(t.Context(), cases); report.Count(eval.Passed) != 1 {
+					t.Errorf("%s\n%s", text, report.Table())
+				}
+			})
+		}
+	}
+}
+
 func TestEval_StopsTheWritesThatAMessageStopped(t *testing.T) {
 	// The message arrives during the last write in the second case, and so stops none.
 	for during, placement := range map[float64]string{2: "before_call: 3", 4: "after_turn: 1\n    input"} {
