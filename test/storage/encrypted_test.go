@@ -202,6 +202,18 @@ func TestEncryptedStore_RejectsValuesFromOtherPlaces(t *testing.T) {
 		fill(t, s, "1")
 		fill(t, s, "2")
 		fails := func(_ any, err error) bool { return err != nil }
+		// A text that is only displayed is replaced by a notice instead.
+		isMarked := func(value any, err error) bool {
+			check(err)
+			return strings.Count(fmt.Sprintf("%s", value), "[damaged: ") == 1
+		}
+		listsBoth := func() bool {
+			runs := must(s.Search(ctx, journal.Filter{}))
+			conversations := must(s.Conversations(ctx, journal.Filter{}))
+			expect(t, "the number of listed Runs", len(runs), 2)
+			expect(t, "the number of listed conversations", len(conversations), 2)
+			return isMarked(runs, nil) && isMarked(conversations, nil)
+		}
 		second := markedMemory.MemoryKey
 		second.Name += "2"
 		const ofFirst, ofSecond = `run = (SELECT id FROM runs WHERE run_id = 'run1')`, `run = (SELECT id FROM runs WHERE run_id = 'run2')`
@@ -211,10 +223,10 @@ func TestEncryptedStore_RejectsValuesFromOtherPlaces(t *testing.T) {
 		}{
 			{"records", "body", ofFirst + ` AND seq = 6`, ofSecond + ` AND seq = 6`, func() bool { return fails(s.Read(ctx, "run2", 0)) }},
 			{"records", "body", ofFirst + ` AND seq = 4`, ofFirst + ` AND seq = 6`, func() bool { return fails(s.Read(ctx, "run1", 5)) }},
-			{"run_feedback", "comment", ofFirst, ofSecond, func() bool { return fails(s.RunFeedback(ctx, "run2")) }},
-			{"runs", "preview", `run_id = 'run1'`, `run_id = 'run2'`, func() bool { return fails(s.Search(ctx, journal.Filter{})) }},
+			{"run_feedback", "comment", ofFirst, ofSecond, func() bool { return isMarked(s.RunFeedback(ctx, "run2")) }},
+			{"runs", "preview", `run_id = 'run1'`, `run_id = 'run2'`, listsBoth},
 			{"memory_files", "content", `name = 'crm1'`, `name = 'crm2'`, func() bool { return fails(s.MemoryFile(ctx, second)) }},
-			{"notes", "value", `name = 'titles/run1'`, `name = 'titles/run2'`, func() bool { return fails(s.Note(ctx, ann, "titles/run2")) }},
+			{"notes", "value", `name = 'titles/run1'`, `name = 'titles/run2'`, func() bool { return isMarked(s.Note(ctx, ann, "titles/run2")) }},
 			{"schedules", "body", `id = 'sch1'`, `id = 'sch2'`, func() bool { return fails(s.Schedule(ctx, "sch2")) }},
 			{"documents", "body", `digest LIKE 'result-%'`, `digest LIKE 'part-%'`, func() bool {
 				return fails(s.ReadDocument(ctx, markedStart(0).Attachments[0].Digest))

@@ -108,7 +108,10 @@ func (s *Store) scanFeedback(row Row, id *int64) (feedback journal.Feedback, err
 	}
 	feedback.At = time.Unix(0, at).UTC()
 	feedback.Comment, err = s.sealing.openText(feedbackComment, feedback.Comment, feedback.RunID, feedback.By.Tenant, feedback.By.Principal)
-	return feedback, err
+	if err != nil {
+		feedback.Comment = damagedText
+	}
+	return feedback, nil
 }
 
 // FeedbackBy implements [journal.FeedbackStore]. The cursors page and next consist of the row ID of a Run and a

@@ -3,6 +3,7 @@ package sqljournal
 import (
 	"context"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -65,7 +66,11 @@ func (s *Store) openNote(scope messages.Scope, name string, stored []byte) ([]by
 	if stored == nil {
 		return nil, nil
 	}
-	return s.sealing.open(noteValue, stored, scope.Tenant, scope.Principal, name)
+	value, err := s.sealing.open(noteValue, stored, scope.Tenant, scope.Principal, name)
+	if err != nil && strings.HasPrefix(name, inventory.Title.Name("")) {
+		return []byte(`"` + damagedText + `"`), nil // a title is a JSON string
+	}
+	return value, err
 }
 
 // writeNote commits a query that stores a note. It includes a sweep in the store's first write, so that a short-lived

@@ -75,6 +75,8 @@ func webhookEvent(pending *groupcommit.Append) journal.WebhookEvent {
 
 const deliveryColumns = `tenant, webhook, id, failures, due_at, event, principal, spec, gateway`
 
+// scanDelivery reads a delivery. If its event is damaged, the result has an event without a type, which the dispatcher drops.
+// An error would undo the claim, and leave that delivery at the head of its queue.
 func (s *Store) scanDelivery(row Row) (d journal.Delivery, err error) {
 	var due, gateway int64
 	var event, principal, spec string
@@ -82,16 +84,15 @@ func (s *Store) scanDelivery(row Row) (d journal.Delivery, err error) {
 		return d, err
 	}
 	event, err = s.sealing.openText(deliveryEvent, event, d.ID)
-	if err != nil {
-		return d, err
+	if err != nil || json.Unmarshal([]byte(event), &d.Event) != nil {
+		d.Event = journal.WebhookEvent{}
 	}
-	err = json.Unmarshal([]byte(event), &d.Event)
 	run := &d.Event.Data
 	run.Scope = messages.Scope{Tenant: d.Tenant, Principal: principal}
 	run.Spec = spec
 	run.Gateway = gateway != 0
 	d.DueAt = time.UnixMilli(due).UTC()
-	return d, err
+	return d, nil
 }
 
 // DueWebhooks implements [journal.Outbox].

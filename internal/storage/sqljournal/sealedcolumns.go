@@ -101,16 +101,23 @@ func (k *Sealing) OpenRecord(runID string, seq int64, stored []byte) ([]byte, er
 	return journalformat.Expand(body), nil
 }
 
-// openStart decrypts a Run's values of [runPreview] and [runMetadata] in place.
-func (k *Sealing) openStart(runID string, preview, metadata *string) (err error) {
-	if k == nil {
-		return nil
+// damagedText replaces a text that listings only display, if it cannot be decrypted. An error would fail the whole page.
+const damagedText = "[damaged: this text cannot be decrypted]"
+
+// openStart decrypts a Run's values of [runPreview] and [runMetadata] in place. If either is damaged, the preview becomes
+// damagedText. The Run's records have their own copies.
+func (k *Sealing) openStart(runID string, preview, metadata *string) {
+	var previewErr, metadataErr error
+	*preview, previewErr = k.openText(runPreview, *preview, runID)
+	if *metadata != "" {
+		*metadata, metadataErr = k.openText(runMetadata, *metadata, runID)
 	}
-	*preview, err = k.openText(runPreview, *preview, runID)
-	if err == nil && *metadata != "" {
-		*metadata, err = k.openText(runMetadata, *metadata, runID)
+	if metadataErr != nil {
+		*metadata = ""
 	}
-	return err
+	if previewErr != nil || metadataErr != nil {
+		*preview = damagedText
+	}
 }
 
 // NoteName returns the name under which a note is stored. The names of some kinds contain a digest of a call's arguments

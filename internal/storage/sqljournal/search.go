@@ -140,10 +140,11 @@ func (s *Store) scanRunInfo(row Row) (info journal.RunInfo, err error) {
 	info.Summary, err = scanSummary(row, (*string)(&info.Kind), &info.Conversation, &info.Client, &info.InputPreview, &metadata,
 		&totals.Tokens, &totals.Cost, &totals.Outcome, &totals.CallError, &totals.RunError, &info.Feedback.Positive, &info.Feedback.Negative, &info.Draft)
 	totals.Fill(&info)
-	if err == nil {
-		err = s.sealing.openStart(info.RunID, &info.InputPreview, &metadata)
+	if err != nil {
+		return info, err
 	}
-	if err == nil && metadata != "" {
+	s.sealing.openStart(info.RunID, &info.InputPreview, &metadata)
+	if metadata != "" {
 		err = json.Unmarshal([]byte(metadata), &info.Metadata)
 	}
 	return info, err
@@ -214,9 +215,7 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 		if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &oldest, &total.InputPreview, &started, &metadata); err != nil {
 			return err
 		}
-		if err := s.sealing.openStart(oldest, &total.InputPreview, &metadata); err != nil {
-			return err
-		}
+		s.sealing.openStart(oldest, &total.InputPreview, &metadata)
 		conversation := byID[total.ID]
 		conversation.RunCount = total.RunCount
 		conversation.Tokens = total.Tokens
