@@ -178,6 +178,8 @@ func (d *Dispatcher) attempt(ctx context.Context, delivery *journal.Delivery) (d
 	switch {
 	case !known:
 		return drop(errors.New("the webhook is no longer configured"))
+	case delivery.Event.Type == "":
+		return drop(errors.New("the stored event is damaged, or was written without the content key"))
 	case !wantsEvent(webhook, delivery.Event):
 		return 0, false
 	case time.Since(delivery.Event.Timestamp) > maxAge:

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"database/sql"
 	"net/http"
 	"path/filepath"
 	"strconv"
@@ -12,10 +13,12 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
@@ -54,7 +57,8 @@ func TestAttempt_LimitsRetries(t *testing.T) {
 				requests++
 				return &http.Response{StatusCode: test.status, Body: http.NoBody, Header: http.Header{"Retry-After": {test.retryAfter}, "Location": {"/new"}}}, nil
 			})
-			delivery := journal.Delivery{WebhookQueue: journal.WebhookQueue{Webhook: "fast"}, Event: journal.WebhookEvent{Timestamp: started}}
+			event := journal.WebhookEvent{Type: "run.completed", Timestamp: started}
+			delivery := journal.Delivery{WebhookQueue: journal.WebhookQueue{Webhook: "fast"}, Event: event}
 			for delay, again := d.attempt(t.Context(), &delivery); again; delay, again = d.attempt(t.Context(), &delivery) {
 				time.Sleep(delay)
 			}
@@ -71,6 +75,50 @@ func TestSigners_RejectsInvalidSecretsWithoutQuotingThem(t *testing.T) {
 			t.Errorf("%s: got %v", value, err)
 		}
 	}
+}
+
+func TestDispatcher_DropsOnlyADamagedEvent(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "psych.db")
+		store, err := sqlite.OpenEncrypted(t.Context(), path, secret.NewText("a content key of some length"))
+		testfail.On(t, err)
+		defer store.Close()
+		scope := messages.Scope{Tenant: "acme"}
+		finish := func(id string) {
+			testfail.On(t, store.Append(t.Context(), id, 0, []journal.Record{
+				{RunID: id, Seq: 1, At: time.Now(), Entry: journal.RunStarted{Scope: scope}},
+				{RunID: id, Seq: 2, At: time.Now(), Entry: journal.RunFinished{State: journal.StateCompleted, Webhooks: "fast"}},
+			}))
+		}
+		finish("damaged")
+		db, err := sql.Open("sqlite", path+"?_pragma=busy_timeout(10000)")
+		testfail.On(t, err)
+		defer db.Close()
+		_, err = db.ExecContext(t.Context(), `UPDATE webhook_outbox SET event = substr(event, 1, 60)`)
+		testfail.On(t, err)
+		time.Sleep(time.Second)
+		finish("intact")
+
+		var delivered atomic.Int32
+		d := newDispatcher(func(*http.Request) (*http.Response, error) {
+			delivered.Add(1)
+			return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+		})
+		core, logs := observer.New(zap.ErrorLevel)
+		d.Logger = zap.New(core)
+		d.Outbox = store
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		d.Run(ctx)
+
+		left, err := store.Deliveries(t.Context(), scope, "", 100)
+		if err != nil || len(left) != 0 || delivered.Load() != 1 {
+			t.Errorf("%d events were delivered, and %d are left: %v", delivered.Load(), len(left), err)
+		}
+		if logged := logs.All(); len(logged) != 1 || !strings.Contains(logged[0].ContextMap()["error"].(string), "damaged") {
+			t.Errorf("the log has %+v", logged)
+		}
+	})
 }
 
 func TestDispatcher_SlowReceiverDoesNotDelayOthers(t *testing.T) {
