@@ -103,6 +103,10 @@ func (p *program) doctor(ctx context.Context) error {
 	if text := d.EncodingWarning(ctx); text != "" {
 		found.Store = append(found.Store, diagnosisStep{"encoding", true, text})
 	}
+	if err := d.TryContentKey(ctx); err != nil {
+		found.Store = append(found.Store, diagnosisStep{"content key", false, err.Error()})
+		return p.reportDiagnosis(found, "failed")
+	}
 	if text := d.DescribeUpgrade(ctx); text != "" {
 		found.Store = append(found.Store, diagnosisStep{"upgrade", true, text})
 	}

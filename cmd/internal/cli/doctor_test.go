@@ -16,6 +16,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
+	"github.com/psych-systems/psych-go/journal/sqlite"
+	"github.com/psych-systems/psych-go/secret"
 )
 
 func TestDoctor_LabelsWarnings(t *testing.T) {
@@ -27,6 +29,34 @@ func TestDoctor_LabelsWarnings(t *testing.T) {
 	}
 	if want := "review  replication  warning: no standby\nok      python       3.13\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
+
+func TestDoctor_FailsWithoutTheContentKey(t *testing.T) {
+	t.Parallel()
+	directory := t.TempDir()
+	const key = "a content key of some length"
+	store, err := sqlite.OpenEncrypted(t.Context(), filepath.Join(directory, "encrypted.db"), secret.NewText(key))
+	testfail.On(t, err)
+	testfail.On(t, store.Close())
+	const named = "\nsecrets: {environment: true, content_key: CONTENT_KEY}"
+	for _, test := range []struct{ config, key, want string }{
+		{"store: sqlite:encrypted.db" + named, key, ""},
+		{"store: sqlite:encrypted.db" + named, "", "cannot be used"},
+		{"store: sqlite:new.db" + named, "", "cannot be used"},
+		{"store: sqlite:encrypted.db" + named, "another content key, as long", "encrypted with another content key"},
+		{"store: sqlite:encrypted.db", key, "has no content key"},
+	} {
+		config := filepath.Join(directory, "runtime.yaml")
+		testfail.On(t, os.WriteFile(config, []byte(test.config), 0o600))
+		command := exec.CommandContext(t.Context(), testenv.RuntimeBinary(t), "doctor", "--json", "--config", config)
+		command.Env = append(os.Environ(), "CONTENT_KEY="+test.key)
+		output, err := command.Output() // with the right key, the sandbox may be missing
+		step := gjson.GetBytes(output, `store.#(what=="content key")`)
+		mustFail := test.want != ""
+		if step.Get("ok").Bool() == mustFail || !strings.Contains(step.Get("text").Str, test.want) || (mustFail && err == nil) {
+			t.Errorf("%+v: got %s, %v", test, output, err)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package deployment
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -70,6 +71,24 @@ func (d *Deployment) ContentKeyWarnings(ctx context.Context) (warnings []string,
 		warnings = append(warnings, "the store still needs a key in secrets.former_content_keys; before you remove it, run: runtime rekey")
 	}
 	return warnings, nil
+}
+
+// TryContentKey returns the error with which a process would not start because of its content key: the key is missing or
+// too short, or the journal needs another. It ignores the journal's other failures.
+func (d *Deployment) TryContentKey(ctx context.Context) error {
+	if err := d.CheckContentKey(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	store, err := d.UnmigratedRecords(ctx)
+	if errors.Is(err, sqljournal.ErrUnusableKey) {
+		return err
+	}
+	if err == nil {
+		_ = store.Close()
+	}
+	return nil
 }
 
 // DescribeContentKey returns the result of [Deployment.ContentKeyWarnings] as one line, or "" if there is no content key

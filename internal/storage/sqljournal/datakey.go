@@ -93,7 +93,12 @@ func Unlock(ctx context.Context, s *Store, opening Opening) (err error) {
 	}
 }
 
-func unusable(message string) error { return failure.New(failure.KindSpecInvalid, message, nil) }
+// ErrUnusableKey is the cause of the error for a store that does not open because of its content key.
+var ErrUnusableKey = errors.New("the content key cannot be used")
+
+func unusable(message string) error {
+	return failure.New(failure.KindSpecInvalid, message, ErrUnusableKey)
+}
 
 // queryKey returns the stored key, or nil.
 func queryKey(ctx context.Context, q Querier) (*storedKey, error) {
