@@ -1,6 +1,7 @@
 package membudget
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -103,5 +104,34 @@ func (a *Account) Adopt(message any) {
 	a.adopted = append(a.adopted, received)
 	if a.closed {
 		a.reset()
+	}
+}
+
+// ChargeScratch charges the temporary copies of work on a response that has been read, and returns the function that refunds them.
+//
+// If the account has adopted the response, the account that has read it still holds its memory, and other work may be waiting
+// for that. Only that account can wait for more without a deadlock, so it gets the charge. Nothing is charged if several
+// accounts hold memory for the task, or if ctx ends first. The work continues in any case, because the response must not be lost.
+func ChargeScratch(ctx context.Context, bytes int64) (refund func()) {
+	holder := From(ctx).soleHolder()
+	used := holder.Used()
+	_ = holder.Charge(ctx, bytes)
+	return func() { holder.RefundTo(used) }
+}
+
+// soleHolder returns the account that holds all of the task's memory, or nil if there is none.
+func (a *Account) soleHolder() *Account {
+	if a == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case len(a.adopted) == 0:
+		return a
+	case len(a.adopted) == 1 && a.held == 0:
+		return a.adopted[0].account.soleHolder()
+	default:
+		return nil
 	}
 }

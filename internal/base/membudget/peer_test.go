@@ -165,3 +165,24 @@ func TestForOutline_NeverWaitsForOneBudgetWhileHoldingTheOther(t *testing.T) {
 		}
 	})
 }
+
+// The account that has read the response uses its tenant's overdraft, so any other would wait for it forever.
+func TestChargeScratch_GoesToTheAccountThatHasReadTheResponse(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		const size = 64 << 20
+		budget := membudget.New(size)
+		response := new(int)
+		charged(t, budget.Open("acme", ""), size).HandOff(response)
+		call := budget.Open("acme", "run")
+		defer call.Close()
+		call.Adopt(response)
+
+		before := budget.Usage().InFlight
+		refund := membudget.ChargeScratch(membudget.With(t.Context(), call), size)
+		during := budget.Usage().InFlight
+		refund()
+		if after := budget.Usage().InFlight; during != before+size || after != before {
+			t.Errorf("the usage was %d, %d and %d", before, during, after)
+		}
+	})
+}

@@ -108,7 +108,7 @@ func FuzzResult(f *testing.F) {
 	}
 	s := &Session{options: &Options{}, modern: true}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		result, err := s.readResult(nil, raw, false)
+		result, err := s.readResult(t.Context(), nil, raw, false)
 		if (result == nil) == (err == nil) {
 			t.Fatalf("%v, %v", result, err)
 		}

@@ -6,6 +6,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
+// omitCopies is how many times its size a result takes in temporary copies while it is filtered.
+const omitCopies = 7
+
 // filterOf returns the filter for everything that a server sends in response to a call. It is nil if the call has no omit,
 // or if call is nil.
 func filterOf(call *messages.CallTool) *omit.Filter {

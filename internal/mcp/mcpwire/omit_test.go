@@ -3,8 +3,13 @@ package mcpwire
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
+	"github.com/psych-systems/psych-go/internal/base/membudget"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -20,6 +25,31 @@ func TestStdio_OmitsValuesFromErrors(t *testing.T) {
 		fault := <-faults
 		if got := fault.Error() + string(fault.RawError()); strings.Contains(got, "078") || strings.Count(got, `{"id":2}`) != 2 {
 			t.Errorf("got %s", got)
+		}
+	})
+}
+
+func TestOmit_WaitsForTheMemoryOfItsCopies(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		budget := membudget.New(16 << 20)
+		other := budget.Open("acme", "")
+		testfail.On(t, other.Charge(t.Context(), 16<<20))
+		account := budget.Open("acme", "run")
+		defer account.Close()
+
+		var result *messages.ToolResult
+		var reading sync.WaitGroup
+		reading.Go(func() {
+			s := &Session{options: &Options{}}
+			raw := fmt.Appendf(nil, `{"structuredContent":{"ssn":"%s","id":2}}`, strings.Repeat("078", 100<<10))
+			result, _ = s.readResult(membudget.With(t.Context(), account), &messages.CallTool{Omit: []string{"$.ssn"}}, raw, true)
+		})
+		synctest.Wait()
+		waiting := budget.Usage().Waiting
+		other.Close()
+		reading.Wait()
+		if got := string(result.GetRaw()); waiting != 1 || account.Used() != 0 || !strings.Contains(got, `{"id":2}`) {
+			t.Errorf("%d waited, %d bytes are still charged, and the result is %.100s", waiting, account.Used(), got)
 		}
 	})
 }

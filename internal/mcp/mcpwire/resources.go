@@ -34,7 +34,7 @@ func (s *Session) callResources(ctx context.Context, call *messages.CallTool, ar
 	case fault != nil:
 		return nil, s.resourceFault(fault)
 	}
-	return reply.annotate(s.readResult(call, reply.Result, call.GetVerbatim()))
+	return reply.annotate(s.readResult(ctx, call, reply.Result, call.GetVerbatim()))
 }
 
 // exchangeCall sends the request of a call and returns its reply. If the request is resources/read, it converts the
@@ -73,7 +73,7 @@ func (s *Session) listResources(ctx context.Context, call *messages.CallTool, ar
 	case err != nil:
 		return nil, s.options.malformed("returned a malformed list of resources", err)
 	}
-	return s.readResult(call, result, call.GetVerbatim())
+	return s.readResult(ctx, call, result, call.GetVerbatim())
 }
 
 func (s *Session) resourceMessage(ctx context.Context, call *messages.CallTool, method string, params []byte) *Message {
