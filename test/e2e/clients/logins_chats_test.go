@@ -220,7 +220,7 @@ func TestChatLogin_ContinuesOnlyItsChatAfterATurn(t *testing.T) {
 				records := a.recordCount()
 				send(a, "linked")
 				a.rest(psych.StateSuspended)
-				a.logInFor([]string{a.run})
+				a.logInFor([]string{a.run}, a.run, job)
 				contains(t, a.answer(), "found in wiki")
 				a.run = job
 				contains(t, a.answer(), "found in wiki")

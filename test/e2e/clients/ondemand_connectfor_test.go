@@ -7,15 +7,23 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
 const wikiRoute = "/v1/specs/waits/servers/wiki"
 
 // logInFor logs in to the wiki with connect_for, and returns the Runs that this has resumed.
-func (a *assistant) logInFor(runs any) (resumed []string) {
+//
+// To learn which scopes are missing, the start of a login resumes the Runs that need more, and they suspend again. A user takes
+// longer than that to consent, so logInFor first waits for the Runs in retried.
+func (a *assistant) logInFor(runs any, retried ...string) (resumed []string) {
 	a.t.Helper()
 	started := a.post(wikiRoute+"/authorize", object{"connect_for": runs})
+	for _, id := range retried {
+		_, err := a.runtime.Wait(harness.Timeout(a.t, testenv.HangTimeout), id)
+		check(a.t, err)
+	}
 	query, err := consentAt(a.t.Context(), http.DefaultTransport, started.Get("page").Str)
 	check(a.t, err)
 	got := a.post(wikiRoute+"/authorized", object{"proof": started.Get("proof").Str, "query": query, "connect_for": runs})

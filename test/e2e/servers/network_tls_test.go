@@ -104,7 +104,9 @@ func TestClientCertificate_AcceptsEd25519Key(t *testing.T) {
 func TestClientCertificate_ReachesOnlyNamedAuthorizationServers(t *testing.T) {
 	t.Parallel()
 	for _, want := range []string{"", "acme"} {
-		as, server := harness.Protected(t, mcptest.Authority{TLS: true}, mcptest.Protection{}, mcptest.TLS())
+		// With a configured token endpoint, the runtime waits only briefly for the issuer's metadata, without which it cannot register.
+		authority := mcptest.Authority{TLS: true, Clients: []mcptest.Client{{ID: "service", Secret: "client-secret"}}}
+		as, server := harness.Protected(t, authority, mcptest.Protection{}, mcptest.TLS())
 		front, roots := mutualTLS(t, as, tls.RequestClientCert, true)
 		roots.AppendCertsFromPEM(mcptest.RootCAsPEM())
 		endpoint, secrets, proxy := front.URL+mcptest.TokenEndpoint, &vault{}, nettest.NewProxy(t)
@@ -113,12 +115,14 @@ func TestClientCertificate_ReachesOnlyNamedAuthorizationServers(t *testing.T) {
 		})
 		certificate, key := nettest.ClientCertificate(t, "acme")
 		secrets.set("acme", "tls", certificate+key)
+		secrets.set("acme", "client", "client-secret")
+		grant := &spec.OAuth{PreregisteredClientID: "service", ClientSecretCredential: "client", Issuer: as.Issuer()}
 		mcp := &psych.MCP{Secrets: secrets}
 		if want != "" {
 			mcp.AuthorizationOverrides = map[string]psych.AuthorizationOverride{server.URL(): {TokenEndpoint: endpoint}}
 		}
 		runtime := harness.Start(t, psych.Options{RootCAs: roots, MCP: mcp, Proxy: &egress.Proxy{URL: proxy.URL}})
-		if err := probe(t, runtime, spec.Server{URL: server.URL(), ClientCertificate: "tls", OAuth: harness.ClientGrant}); err != nil {
+		if err := probe(t, runtime, spec.Server{URL: server.URL(), ClientCertificate: "tls", OAuth: grant}); err != nil {
 			t.Fatal(err)
 		}
 		if got := as.Requests(mcptest.TokenEndpoint)[0].Header.Get("X-Client"); got != want || !slices.Contains(proxy.Destinations(), front.Listener.Addr().String()) {
