@@ -33,15 +33,22 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 		byHelper bool
 		// isCached means that an earlier Run has listed the server's tools.
 		isCached bool
+		// isPolled means that others keep listing the tools during the outage, which opens the circuit breaker.
+		isPolled bool
 		status   string
 		writes   int32
 	}{
 		"a short outage":      {outage: 7 * time.Second, failing: mcptest.Any, with: down, status: "completed", writes: 1},
 		"just in time":        {outage: justInTime, failing: mcptest.Any, with: down, status: "completed", writes: 1},
+		"just too late":       {outage: 12 * time.Second, failing: mcptest.Any, with: down, status: "failed"},
 		"a long outage":       {outage: time.Minute, failing: mcptest.Any, with: down, status: "failed"},
 		"a short one, cached": {outage: justInTime, failing: mcptest.Any, with: down, isCached: true, status: "completed", writes: 1},
 		"a long one, cached":  {outage: time.Minute, failing: mcptest.Any, with: busy, isCached: true, status: "failed"},
 		"a long rate limit":   {outage: time.Minute, failing: mcptest.Any, with: busy, status: "failed"},
+
+		"a short one, with an open breaker": {
+			outage: justInTime, failing: mcptest.Any, with: down, isCached: true, isPolled: true, status: "completed", writes: 1,
+		},
 
 		"a short one at the first call": {outage: 8 * time.Second, failing: ofWrite, with: busy, status: "completed", writes: 1},
 		"a long one at the first call":  {outage: time.Minute, failing: ofWrite, with: busy, status: "failed"},
@@ -93,7 +100,12 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 				settings := journal.ScheduleSettings{Spec: "agent", Input: input, At: at, CatchUp: journal.CatchUp(10 * time.Second)}
 				created, err := schedules.Create(t.Context(), settings)
 				check(t, err)
-				time.Sleep(time.Until(at) + test.outage)
+				backAt := at.Add(test.outage)
+				for test.isPolled && time.Until(backAt) > 100*time.Millisecond {
+					_, _ = runtime.Refresh(t.Context(), ann, "") // it fails
+					time.Sleep(50 * time.Millisecond)
+				}
+				time.Sleep(time.Until(backAt))
 				shop.On(test.failing)
 				time.Sleep(2 * time.Minute)
 
