@@ -73,6 +73,7 @@ var inheritanceTable = []inheritanceRow{
 	{"OptionsDigest", nothing, nothing, nothing, nothing, small, "digest"},
 	{"TraceParent", nothing, nothing, nothing, nothing, small, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 	{"TraceState", nothing, nothing, nothing, nothing, small, "vendor=1"},
+	// A sub-agent's value is not copied: the parent's actor computes it when it delegates.
 	{"CatchUpUntil", nothing, nothing, nothing, nothing, small, time.Date(2030, 1, 1, 8, 0, 0, 0, time.UTC)},
 	{"Owner", nothing, nothing, nothing, nothing, small, "owner_1"},
 	{"WarningDetails", nothing, nothing, nothing, nothing, small, []model.Warning{{Code: "other", Text: "Something was lost."}}},
