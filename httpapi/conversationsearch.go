@@ -101,7 +101,7 @@ func (a *API) conversationContains(r request, found titledConversation, text str
 	// The preview is only the start of a longer message. The filter Text reads further without loading the message, but
 	// it also matches the Run's ID and answer, and an encrypted store rejects it. So load the message to confirm a match.
 	ctx := r.Context()
-	if !a.isEncrypted(r) {
+	if !a.isEncrypted() {
 		first := journal.Query{Tenant: found.Scope.Tenant, RunID: found.ID}
 		candidates, err := a.runs.SearchForDisplay(ctx, journal.Filter{Query: first, Text: text})
 		if len(candidates) == 0 {
@@ -117,6 +117,6 @@ func (a *API) conversationContains(r request, found titledConversation, text str
 }
 
 // isEncrypted reports whether the store encrypts conversations, and so cannot search them by text.
-func (a *API) isEncrypted(r request) bool {
+func (a *API) isEncrypted() bool {
 	return storeext.EncryptionOf(a.engine.Features.Internal).On
 }
