@@ -160,6 +160,8 @@ func TestEncryptedStore_OpensOnlyWithItsKey(t *testing.T) {
 				t.Errorf("a store that was opened earlier without the key has written %s", what)
 			}
 		}
+		_, err = keyless.Deliveries(t.Context(), ann, "", 9) // an event that looked damaged would be dropped
+		expectFailure(t, err, failure.KindSpecInvalid, "no content key")
 		_, err = l.tryOpen()
 		expectFailure(t, err, failure.KindSpecInvalid, "no content key")
 		_, err = l.tryOpen(otherKey)

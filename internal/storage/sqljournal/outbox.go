@@ -3,6 +3,7 @@ package sqljournal
 import (
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"strings"
 	"time"
@@ -82,6 +83,11 @@ func (s *Store) scanDelivery(row Row) (d journal.Delivery, err error) {
 	var event, principal, spec string
 	if err := row.Scan(&d.Tenant, &d.Webhook, &d.ID, &d.Failures, &due, &event, &principal, &spec, &gateway); err != nil {
 		return d, err
+	}
+	// Another process has started to encrypt the store while this one was paused. The event is not damaged, and that process
+	// can deliver it.
+	if s.sealing == nil && strings.HasPrefix(event, base64.StdEncoding.EncodeToString([]byte(sealedMagic))) {
+		return d, unusable("the store has been encrypted, and this process has no content key; restart it with the key")
 	}
 	event, err = s.sealing.openText(deliveryEvent, event, d.ID)
 	if err != nil || json.Unmarshal([]byte(event), &d.Event) != nil {

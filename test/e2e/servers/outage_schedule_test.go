@@ -3,11 +3,13 @@ package servers_test
 import (
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -29,6 +31,8 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 		with    mcptest.Behaviour
 		// steps holds the Run's calls, if they are more than one write.
 		steps []string
+		// together means that one response makes all steps.
+		together bool
 		// byHelper means that only a sub-agent uses the server.
 		byHelper bool
 		// isCached means that an earlier Run has listed the server's tools.
@@ -63,6 +67,9 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 		"in a sub-agent, after its parent's write": {
 			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{drop, byHelper(write)}, status: "completed", writes: 1,
 		},
+		"in a sub-agent, beside another's write": {
+			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{byHelper(drop), byHelper(write)}, together: true, status: "completed", writes: 1,
+		},
 		"after a sub-agent's write": {
 			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{byHelper(drop), write}, status: "completed", writes: 1,
 		},
@@ -80,6 +87,8 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 				input := harness.Steps(write)
 				if test.byHelper {
 					input = harness.Steps(byHelper(write))
+				} else if test.together {
+					input = harness.Script(test.steps)
 				} else if test.steps != nil {
 					input = harness.Steps(test.steps...)
 				}
@@ -141,6 +150,50 @@ func TestSchedule_IsNotPausedByRunsThatEndAtCatchUp(t *testing.T) {
 		check(t, err)
 		if after.PausedReason != "" || shop.Writes.Load() != 1 {
 			t.Errorf("got %+v after %d writes", after, shop.Writes.Load())
+		}
+	})
+}
+
+func TestSchedule_RunsThatWaitForOneServerShareTheirDials(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		var requests atomic.Int32
+		down := nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			requests.Add(1)
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}))
+		t.Cleanup(down.Close)
+		runtime := serveSchedules(t, harness.Agent(t, nil, spec.Server{Name: "shop", URL: down.URL}))
+		settings := journal.ScheduleSettings{Spec: "agent", Input: "go", At: time.Now().Add(5 * time.Second), CatchUp: journal.CatchUp(10 * time.Second)}
+		for range 20 {
+			_, err := runtime.Schedules(harness.Acme).Create(t.Context(), settings)
+			check(t, err)
+		}
+		time.Sleep(time.Minute)
+		// The Runs wait for 10 seconds, and their last attempts take a little longer. A dial sends up to two requests.
+		if got := requests.Load(); got == 0 || got > 2*15 {
+			t.Errorf("the server got %d requests, want about one dial a second", got)
+		}
+	})
+}
+
+func TestSchedule_OutageFetchesNoListOfAnotherSession(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		healthy := silentServer(t, mcptest.Legacy("2025-11-25"))
+		own := spec.Server{Name: "healthy", URL: healthy.URL(), Session: spec.SessionRun}
+		shop := harness.NewLedger(t)
+		shop.On(mcptest.Any, mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting"))
+		runtime := serveSchedules(t, harness.Agent(t, nil, own, spec.Server{Name: "shop", URL: shop.URL()}))
+		before := countTools(t, runtime, harness.Acme, harness.Agent(t, nil, own), "client")
+
+		healthy.SetTools(harness.Tool("a", nil), harness.Tool("b", nil)) // only a new listing would show this
+		settings := journal.ScheduleSettings{Spec: "agent", Input: "go", At: time.Now().Add(5 * time.Second), CatchUp: journal.CatchUp(10 * time.Second)}
+		_, err := runtime.Schedules(harness.Acme).Create(t.Context(), settings)
+		check(t, err)
+		time.Sleep(20 * time.Second)
+		if after := countTools(t, runtime, harness.Acme, harness.Agent(t, nil, own), "client"); after != before {
+			t.Errorf("the client's session has %d tools, and had %d", after, before)
 		}
 	})
 }
