@@ -33,7 +33,7 @@ type MemoryOptions struct {
 
 func (m AgentMemory) files() memories.Memory {
 	return memories.Memory{
-		Store:      m.runtime.engine.Features.Memory,
+		Store:      m.runtime.engine.Features.MemoryFiles,
 		CheckQuota: m.runtime.engine.CheckMemoryQuota,
 		Scope:      m.scope,
 		Name:       m.name,

@@ -7,7 +7,7 @@ import (
 )
 
 func (r *run) toolCache() offer.Cache {
-	return offer.Cache{Budget: r.deps.Memory, Scope: membudget.Scope(r.drive.Scope), Version: r.drive.Version.Hash()}
+	return offer.Cache{Budget: r.deps.MemoryBudget, Scope: membudget.Scope(r.drive.Scope), Version: r.drive.Version.Hash()}
 }
 
 // aliases joins the names of servers for use in a cache key. The key needs them because a Run for a [Client]

@@ -114,7 +114,7 @@ func (c *callRunner) onOutputRead(done outputRead) {
 func (r *run) readOutput(e readOutput) {
 	store := r.store
 	scope := r.drive.Scope
-	account := r.deps.Memory.Open(scope.Tenant, r.drive.RunID)
+	account := r.deps.MemoryBudget.Open(scope.Tenant, r.drive.RunID)
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) (outputRead, error) {
 			return e.read(membudget.With(ctx, account), store, scope)

@@ -57,7 +57,7 @@ func (r *run) skills() skillstore.Root {
 
 func (r *run) loadSkill(e loadSkill) {
 	skills := r.skills()
-	account := r.deps.Memory.Open(r.drive.Scope.Tenant, r.drive.RunID)
+	account := r.deps.MemoryBudget.Open(r.drive.Scope.Tenant, r.drive.RunID)
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) (string, error) {
 			// The memory is reserved only while the skill is loaded from the store. Once its text is recorded, it

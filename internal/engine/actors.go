@@ -64,7 +64,7 @@ func (e *Engine) spawn() {
 		beforeAppend = e.unknownOutcomes().BeforeAppend
 	}
 	e.runs = e.system.Root.Spawn(run.SupervisorProps(run.Deps{
-		Memory:               e.MemoryBudget,
+		MemoryBudget:         e.MemoryBudget,
 		Budgets:              e.Budgets,
 		AdmitWarning:         e.Warnings.Admit,
 		Webhooks:             e.Planes.Webhooks,
@@ -82,7 +82,7 @@ func (e *Engine) spawn() {
 		Gate:                 e.Gate,
 		Notes:                e.Features.Notes,
 		BeforeAppend:         beforeAppend,
-		MemoryFiles:          e.Features.Memory,
+		MemoryFiles:          e.Features.MemoryFiles,
 		CheckMemoryQuota:     e.CheckMemoryQuota,
 		CheckFileQuota:       e.Quotas.CheckFiles,
 		Skills:               e.Features.Skills.Store,
@@ -119,7 +119,7 @@ func (e *Engine) newScheduler() *scheduler.Scheduler {
 		Owner:            e.owner,
 		Lease:            e.lease,
 		MinCheckInterval: e.hooks.MinCheckInterval,
-		Memory:           e.MemoryBudget,
+		MemoryBudget:     e.MemoryBudget,
 		Changed:          e.Hub.Changed,
 		MaxRuns:          e.config.MaxRuns,
 		MaxRunsPerTenant: e.config.MaxRunsPerTenant,

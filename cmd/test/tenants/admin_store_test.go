@@ -72,7 +72,8 @@ func TestStoreOutage_FailsClosed(t *testing.T) {
 	t.Parallel()
 	store := watch(harness.NewStore(t))
 	store.seed(t, storedTenant("globex", `{"specs":[]}`), storedTenant("newer", `{"future_limit":1}`))
-	healthy, cutOff := harness.Start(t, psych.Options{AdminStore: store.Store}), harness.Start(t, psych.Options{AdminStore: store})
+	healthy := harness.Start(t, psych.Options{AdminStore: store.Store})
+	cutOff := harness.Start(t, psych.Options{AdminStore: store, Model: psych.UseModel(harness.ScriptFollower{})})
 	auth := cutOff.Authenticator(access.Known{"ann": {Scope: adminAnn}, "ops": {Scope: psych.Scope{Tenant: "ops"}, Roles: []access.Role{access.Operator}}})
 	store.down.Store(true)
 	if _, err := psych.New(psych.Options{AdminStore: store}); err == nil {

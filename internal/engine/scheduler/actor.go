@@ -129,7 +129,7 @@ func (s *Scheduler) perform(effect any) {
 				return
 			}
 			defer release()
-			account := s.deps.Memory.Open(e.tenant, "")
+			account := s.deps.MemoryBudget.Open(e.tenant, "")
 			defer account.Close()
 			if account != nil {
 				account.OnWait = release // while this tenant waits for memory, let another inspection run

@@ -177,7 +177,7 @@ func (m *Manager) HasData(ctx context.Context, tenant string) (bool, error) {
 	scope := messages.Scope{Tenant: tenant}
 	runs, runsErr := m.Store.Runs(ctx, journal.Query{Tenant: tenant, Limit: 1})
 	keys, keysErr := m.Tokens.List(ctx, ownerOf(scope))
-	files, filesErr := m.Features.Memory.MemoryFiles(ctx, journal.MemoryQuery{Scope: scope, WholeTenant: true, Limit: 1})
+	files, filesErr := m.Features.MemoryFiles.MemoryFiles(ctx, journal.MemoryQuery{Scope: scope, WholeTenant: true, Limit: 1})
 	schedules, schedulesErr := m.Features.Schedules.Schedules(ctx, scope, "", 1)
 	return len(runs)+len(keys)+len(files)+len(schedules) > 0, cmp.Or(runsErr, keysErr, filesErr, schedulesErr)
 }

@@ -17,13 +17,13 @@ func (m *Manager) exportMemory(ctx context.Context, scope messages.Scope, w *Wri
 		Base64  []byte  `json:"base64,omitempty"`
 	}
 	for query := (journal.MemoryQuery{Scope: scope, WholeTenant: scope.Principal == "", Limit: exportPage}); w.err == nil; {
-		page, err := m.Features.Memory.MemoryFiles(ctx, query)
+		page, err := m.Features.MemoryFiles.MemoryFiles(ctx, query)
 		if len(page) == 0 {
 			return err
 		}
 		for _, listed := range page {
 			query.After = listed.MemoryKey
-			switch file, err := m.Features.Memory.MemoryFile(ctx, listed.MemoryKey); {
+			switch file, err := m.Features.MemoryFiles.MemoryFile(ctx, listed.MemoryKey); {
 			case err != nil:
 				return err
 			case file == nil: // it was just deleted

@@ -217,7 +217,7 @@ func (p pass) deleteNotes(ctx context.Context) error {
 
 // deleteMemory is final once no Run is left: a write commits with a record, which a deleted Run cannot append.
 func (p pass) deleteMemory(ctx context.Context) error {
-	return p.repeat(ctx, func() (int64, error) { return p.Features.Memory.DeleteMemory(ctx, p.Scope, rowBatch) })
+	return p.repeat(ctx, func() (int64, error) { return p.Features.MemoryFiles.DeleteMemory(ctx, p.Scope, rowBatch) })
 }
 
 func (p pass) deleteFeedback(ctx context.Context) error {

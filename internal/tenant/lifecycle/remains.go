@@ -71,7 +71,7 @@ func (m *Manager) deleteSchedulesBefore(ctx context.Context, scope messages.Scop
 
 func (m *Manager) deleteMemoryBefore(ctx context.Context, scope messages.Scope, erasedAt time.Time) error {
 	for query := (journal.MemoryQuery{Scope: scope, Limit: rowBatch}); ; {
-		page, err := m.Features.Memory.MemoryFiles(ctx, query)
+		page, err := m.Features.MemoryFiles.MemoryFiles(ctx, query)
 		for _, file := range page {
 			query.After = file.MemoryKey
 			if file.UpdatedAt.Before(erasedAt) {
@@ -92,7 +92,7 @@ func (m *Manager) deleteUnlessRunExists(ctx context.Context, file journal.Memory
 			return err
 		}
 	}
-	return m.Features.Memory.ChangeMemory(ctx, journal.MemoryChange{MemoryFile: journal.MemoryFile{MemoryKey: file.MemoryKey}, Replaces: file.Version})
+	return m.Features.MemoryFiles.ChangeMemory(ctx, journal.MemoryChange{MemoryFile: journal.MemoryFile{MemoryKey: file.MemoryKey}, Replaces: file.Version})
 }
 
 func (m *Manager) deleteFeedbackBefore(ctx context.Context, scope messages.Scope, erasedAt time.Time) error {
