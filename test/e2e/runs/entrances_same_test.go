@@ -92,9 +92,11 @@ var entranceOperations = map[string]struct {
 		visit: func(v *entranceVisit) {
 			v.settle(v.admit("hello", "key"))
 			v.republish()
-			v.settle(v.admit("goodbye", "key"))
+			id, err := v.admit("goodbye", "key")
+			v.try(err)
+			v.note(id == "")
 		},
-		want: "completed InvalidArguments",
+		want: "completed InvalidArguments true",
 	},
 	"send, and repeat it with a newer Version": {
 		visit: func(v *entranceVisit) {
