@@ -27,15 +27,16 @@ func (s *Session) fetchInitialized(ctx context.Context, credential string) (*lis
 }
 
 // resendInitialized sends notifications/initialized if the server may have missed it, and returns the fault of that.
+// Concurrent listings each send it, because none may assume that another's notification has arrived.
 func (s *Session) resendInitialized(ctx context.Context, credential string) *Fault {
-	if !s.wire.missedInitialized.Swap(false) {
+	if !s.wire.missedInitialized.Load() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.options.ProbeTimeout)
 	defer cancel()
 	fault := s.exchanger.Notify(ctx, &Message{Method: methodInitialized, Credential: credential})
-	if fault != nil {
-		s.wire.missedInitialized.Store(true)
+	if fault == nil {
+		s.wire.missedInitialized.Store(false)
 	}
 	return fault
 }

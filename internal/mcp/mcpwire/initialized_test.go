@@ -2,9 +2,11 @@ package mcpwire_test
 
 import (
 	"net/http"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
@@ -75,4 +77,26 @@ func TestKnownVersion_IsEmptyIfAnOutageExplainsTheProbe(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The second listing starts while the first is sending the notification.
+func TestListTools_ConcurrentListingsBothReportFailedNotification(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		p := newPeer(t, legacy)
+		p.handle(initialized, func(w http.ResponseWriter, _ *request) {
+			time.Sleep(100 * time.Millisecond)
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})
+		p.handle("tools/list", rpcErrorWith(200, -32602))
+		s := connect(t, p)
+		var listings sync.WaitGroup
+		for range 2 {
+			listings.Go(func() {
+				if _, err := s.ListTools(t.Context(), "", ""); failure.KindOf(err) != failure.KindMcpServerUnreachable {
+					t.Errorf("got %v, want the notification's temporary error", err)
+				}
+			})
+		}
+		listings.Wait()
+	})
 }
