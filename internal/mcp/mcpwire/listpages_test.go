@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
+	"github.com/psych-systems/psych-go/secret"
 )
 
 // byOffset serves two tools on each page, with an offset as the cursor. toolsAt returns the names at the nth request.
@@ -175,6 +177,40 @@ func TestListTools_BlamesRevisionOnlyIfOlderOneMayHelp(t *testing.T) {
 		s.Close()
 		if failure.KindOf(err) != failure.KindDeadlineExceeded || errors.Is(err, toolcall.ErrRevisionMayHang) != test.want {
 			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+// The token expires at each of the requests that replace a lost session, and the caller then lists with a new token.
+func TestListTools_ReplacesLostSessionAfterTokenHasExpired(t *testing.T) {
+	for step, name := range []string{"the probe", "initialize", "the second probe"} {
+		p := newPeer(t, legacy)
+		s := connect(t, p, func(o *mcpwire.Options) {
+			o.Granted = true
+			o.Authorize = func(context.Context, string) (mcpwire.Token, error) {
+				return mcpwire.Token{Value: secret.NewText("token"), Version: 1}, nil
+			}
+		})
+		lost := p.session()
+		var requests atomic.Int64
+		respond := func(w http.ResponseWriter, r *request) {
+			const firstProbe = 2
+			switch {
+			case requests.Add(1) == int64(firstProbe+step):
+				challenge(w, r)
+			case r.Header.Get("Mcp-Session-Id") == lost:
+				rpcErrorWith(200, -32600)(w, r)
+			default:
+				p.standard(w, r)
+			}
+		}
+		p.handle("tools/list", respond)
+		p.handle("initialize", respond)
+		if _, err := s.ListTools(t.Context(), "", ""); err == nil {
+			t.Errorf("%s has not met the expired token", name)
+		}
+		if l, err := s.ListTools(t.Context(), "", ""); names(l) != "echo" {
+			t.Errorf("after a 401 for %s: got %q and %v", name, names(l), err)
 		}
 	}
 }

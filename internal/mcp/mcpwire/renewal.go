@@ -60,6 +60,19 @@ type renewal struct {
 	// is closed.
 	probeFault *Fault
 	agreed     *negotiated
+	// needsToken is true if one of the renewal's requests has failed for want of a new token. Its result then says
+	// nothing about the session.
+	needsToken bool
+}
+
+// noteFault records the fault, or nil, of one of the renewal's requests.
+func (r *renewal) noteFault(fault *Fault) {
+	if fault == nil {
+		return
+	}
+	if version, _, _, refused := fault.Refusal(); refused && version != 0 {
+		r.needsToken = true
+	}
 }
 
 const (
@@ -207,6 +220,9 @@ func (s *streamable) runRenewal(ctx context.Context, flight *renewal, credential
 		s.dropSessionState()
 	} else {
 		s.renewals.flight = nil
+		if flight.needsToken {
+			s.renewals.probedInVain = false
+		}
 	}
 	close(flight.done)
 }
@@ -216,6 +232,7 @@ func (s *streamable) runRenewal(ctx context.Context, flight *renewal, credential
 // revision, replace marks the whole connection as lost, so that its owner connects and negotiates again.
 func (s *streamable) replace(ctx context.Context, flight *renewal, credential string) {
 	agreed, fault := s.open(ctx, credential)
+	flight.noteFault(fault)
 	if fault != nil {
 		s.Logger.Debug("cannot reopen a lost session", zap.String("server", s.Server), zap.Error(fault))
 		oldSessionUnusable := flight.stuck && flight.probeFault != nil
@@ -244,6 +261,7 @@ func (s *streamable) probeSession(ctx context.Context, flight *renewal, credenti
 	ctx, cancel := context.WithTimeout(ctx, s.ProbeTimeout)
 	defer cancel()
 	_, fault := s.sendOnce(ctx, &Message{Method: methodListTools, Params: []byte("{}"), Credential: credential}, flight.old)
+	flight.noteFault(fault)
 	if fault == nil || fault.aboutRequest() {
 		return nil
 	}
