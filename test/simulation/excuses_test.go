@@ -21,6 +21,7 @@ type finding struct {
 	request  *request
 	grant    *grant
 	exchange *exchange
+	list     *messages.Snapshot
 	// err is the error with which the request has failed.
 	err error
 }
@@ -193,10 +194,12 @@ var excuses = map[invariant][]excuse{
 		{"grant ends after the faults", func(f finding) bool { return f.grant != nil && f.grant.responseWasLost && f.grant.endedBy != "" }},
 	},
 	toolSkipped: {
-		// A list is used if its pages cannot be fetched again for a comparison.
+		// A list is used for five seconds if its pages cannot be fetched again for a comparison, or have changed during
+		// three slow fetches in a row. No other list here has that TTL.
 		{"comparison fails", func(f finding) bool {
 			isListing := func(r rejection) bool { return r.message.Method == "tools/list" }
-			return f.server.hasAny(hangingServer, lostResponse) || slices.ContainsFunc(f.server.rejectionsSince(f.user, time.Time{}), isListing)
+			canFail := f.server.hasAny(slowServer, hangingServer, lostResponse) || slices.ContainsFunc(f.server.rejectionsSince(f.user, time.Time{}), isListing)
+			return canFail && f.list.GetTtlMs() == 5000
 		}},
 	},
 	enabledToolsMissing: {

@@ -120,7 +120,7 @@ func (c *caller) checkEmptyList(r *request, list *messages.Snapshot) {
 func (c *caller) checkPages(r *request, list *messages.Snapshot) {
 	for _, name := range constantTools {
 		if !slices.ContainsFunc(list.GetTools(), func(tool *messages.Tool) bool { return tool.GetName() == name }) {
-			c.violateUnlessExcused(toolSkipped, finding{user: c.user, server: c.server}, "%s lacks %q", r.id, name)
+			c.violateUnlessExcused(toolSkipped, finding{user: c.user, server: c.server, list: list}, "%s lacks %q", r.id, name)
 		}
 	}
 }

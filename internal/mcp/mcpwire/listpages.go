@@ -18,6 +18,8 @@ const (
 	maxFetches = 3
 	// allPages is the argument of [Session.fetchPages] for a whole list.
 	allPages = -1
+	// uncomparedTTL is the longest TTL of a new list whose pages could not be compared, in milliseconds.
+	uncomparedTTL int64 = 5000
 )
 
 // fetch returns all pages of the tool list. If the list changes between two pages, the server may reject the old cursor,
@@ -25,11 +27,34 @@ const (
 func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Fault) {
 	for attempt := 1; ; attempt++ {
 		l, fault := s.fetchPages(ctx, credential, allPages)
-		cursorRejected := fault != nil && l.responses > 0 && fault.Class != ClassMalformed && isRejection(fault)
-		startsAgain := attempt < maxFetches && (cursorRejected || (fault == nil && s.changedBetweenPages(ctx, credential, l)))
-		if !startsAgain {
-			return l, fault
+		isLast := attempt == maxFetches
+		switch {
+		case fault != nil:
+			cursorRejected := l.responses > 0 && fault.Class != ClassMalformed && isRejection(fault)
+			if isLast || !cursorRejected {
+				return l, fault
+			}
+		case l.responses < 2 || s.isKnown(l):
+			return l, nil
+		case isLast:
+			l.cacheBriefly()
+			return l, nil
+		case !s.changedBetweenPages(ctx, credential, l):
+			return l, nil
 		}
+	}
+}
+
+// isKnown reports whether l has the same pages as the last list that the session has accepted.
+func (s *Session) isKnown(l *listing) bool {
+	last := s.lastList.Load()
+	return last != nil && last.rawDigest == l.rawDigest()
+}
+
+// cacheBriefly shortens the TTL of a list whose pages may not fit together, so that the next fetch soon confirms or corrects it.
+func (l *listing) cacheBriefly() {
+	if l.ttl == nil || *l.ttl > uncomparedTTL {
+		l.ttl = new(uncomparedTTL)
 	}
 }
 
@@ -39,11 +64,6 @@ func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Faul
 // never seen, and nothing in the responses shows that. So all pages but the last are fetched again and compared. That is
 // needed only for a new list, and not at each refresh.
 func (s *Session) changedBetweenPages(ctx context.Context, credential string, l *listing) bool {
-	last := s.lastList.Load()
-	isKnown := last != nil && last.rawDigest == l.rawDigest()
-	if l.responses < 2 || isKnown {
-		return false
-	}
 	if l.spansSessions || l.repeatsTool() {
 		return true
 	}
@@ -56,6 +76,7 @@ func (s *Session) changedBetweenPages(ctx context.Context, credential string, l 
 	defer membudget.Mark(ctx)()
 	again, fault := s.fetchPages(ctx, credential, l.responses-1)
 	if fault != nil {
+		l.cacheBriefly()
 		return false
 	}
 	return len(again.pages) > len(l.pages) || !slices.EqualFunc(again.pages, l.pages[:len(again.pages)], haveSameNames)

@@ -71,18 +71,23 @@ func TestListTools_ComparesPagesOnlyOfNewList(t *testing.T) {
 	}
 }
 
-func TestListTools_KeepsListIfComparisonFails(t *testing.T) {
+func TestListTools_KeepsListBrieflyIfComparisonFails(t *testing.T) {
 	p := newPeer(t, modern)
 	pages := byOffset(func(int) string { return "a b c" })
 	p.handle("tools/list", func(w http.ResponseWriter, r *request) {
-		if len(p.seen("tools/list")) > 2 {
+		if len(p.seen("tools/list")) == 3 {
 			w.WriteHeader(http.StatusTooManyRequests)
 			return
 		}
 		pages(w, r)
 	})
-	if got := names(list(t, connect(t, p), "")); got != "a b c" {
-		t.Errorf("got %q", got)
+	s := connect(t, p)
+	first := list(t, s, "")
+	if got := names(first); got != "a b c" || first.GetTtlMs() != 5000 {
+		t.Errorf("got %q for %d ms", got, first.GetTtlMs())
+	}
+	if confirmed := list(t, s, first.GetEtag()); confirmed.TtlMs != nil {
+		t.Errorf("the confirmed list lasts %d ms", confirmed.GetTtlMs())
 	}
 }
 
@@ -212,5 +217,13 @@ func TestListTools_ReplacesLostSessionAfterTokenHasExpired(t *testing.T) {
 		if l, err := s.ListTools(t.Context(), "", ""); names(l) != "echo" {
 			t.Errorf("after a 401 for %s: got %q and %v", name, names(l), err)
 		}
+	}
+}
+
+func TestListTools_KeepsListBrieflyIfItKeepsChanging(t *testing.T) {
+	p := newPeer(t, modern)
+	p.handle("tools/list", byOffset(func(n int) string { return fmt.Sprintf("a%d b c", n) }))
+	if got := list(t, connect(t, p), ""); len(got.GetTools()) != 3 || got.GetTtlMs() != 5000 {
+		t.Errorf("got %q for %d ms", names(got), got.GetTtlMs())
 	}
 }
