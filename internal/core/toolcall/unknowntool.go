@@ -14,7 +14,9 @@ import (
 //	unknown tool "refund"
 //	MCP error -32602: Tool refund not found
 //	tool 'refund' not found: tool not found
-var unknownToolWording = lazyregexp.New(`(?i)\b(?:(?:unknown|no such) tool\b|tool\s+(?:\S+\s+)?(?:is |was )?(?:not found|not registered|disabled|does not exist))`)
+//
+// A colon after the name starts the tool's own error, as in the Python SDK's "Error executing tool refund: not found".
+var unknownToolWording = lazyregexp.New(`(?i)\b(?:(?:unknown|no such) tool\b|tool\s+(?:\S*[^\s:]\s+)?(?:is |was )?(?:not found|not registered|disabled|does not exist))`)
 
 // maxUnknownToolBytes is how much of an error's text is searched.
 const maxUnknownToolBytes = 300

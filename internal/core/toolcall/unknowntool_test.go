@@ -14,6 +14,7 @@ func TestResultSaysUnknownTool(t *testing.T) {
 		"MCP error -32602: Tool refund not found": true,
 		"MCP error -32602: Tool refund disabled":  true,
 		"Tool not found: refund.":                 true,
+		"Error executing tool refund: not found":  false, // the Python SDK's wording for a tool's own error
 		"Unknown tool: hammer":                    false,
 		"Unknown tool: refund_all":                false,
 		"refund: order 7 not found":               false,
