@@ -27,3 +27,12 @@ func TestTree_EditKeepsCRLineEnds(t *testing.T) {
 		t.Errorf("got %+v, %v", result, err)
 	}
 }
+
+// A model or a program that has written a file with CR line ends may quote them.
+func TestTree_EditAcceptsCRInOld(t *testing.T) {
+	stored := file("/files/a.txt", "MSH|1\rPID|2\r")
+	result, err := do(t, `edit_file {"path":"/files/a.txt","old":"1\rPID","new":"1\rEVN|x\rPID"}`, stored)
+	if err != nil || string(result.Changes[0].Data) != "MSH|1\rEVN|x\rPID|2\r" {
+		t.Errorf("got %+v, %v", result, err)
+	}
+}
