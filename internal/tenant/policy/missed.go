@@ -8,8 +8,8 @@ import (
 )
 
 // MissedBy returns the sorted tenants that escape new settings for [Unlisted], because entries are not merged. If the settings
-// forbid something that Unlisted permits now, those are all tenants with an entry of their own. Otherwise they are the ones
-// that lack a rule of the settings which denies or asks.
+// forbid something that Unlisted permits now, those include each tenant whose own entry permits more than the settings.
+// They always include the ones that lack a rule of the settings which denies or asks.
 func (p *Policy) MissedBy(settings Tenant) []string {
 	next, err := compile(settings)
 	if err != nil {
@@ -18,8 +18,9 @@ func (p *Policy) MissedBy(settings Tenant) []string {
 	restricting := slices.DeleteFunc(slices.Clone(next.custom), func(rule approval.Rule) bool { return rule.Then == journal.VerdictAllow })
 	narrows := narrowsAccess(p.rulesOf(Unlisted), next)
 	return slices.DeleteFunc(p.Names(), func(tenant string) bool {
-		lacks := func(rule approval.Rule) bool { return !hasRule(p.rulesOf(tenant).custom, rule) }
-		isMissed := narrows || slices.ContainsFunc(restricting, lacks)
+		own := p.rulesOf(tenant)
+		lacks := func(rule approval.Rule) bool { return !hasRule(own.custom, rule) }
+		isMissed := (narrows && narrowsAccess(own, next)) || slices.ContainsFunc(restricting, lacks)
 		return tenant == Unlisted || !isMissed
 	})
 }

@@ -364,4 +364,8 @@ func TestPutTenant_NamesTheTenantsThatTheDefaultMisses(t *testing.T) {
 			t.Errorf("%s: the warning names %q, want %q", test.policy, got, test.want)
 		}
 	}
+	put("globex", `specs: [direct]`, "*")
+	if got := put("*", `specs: [direct]`, "*"); got != "acme" {
+		t.Errorf("the warning names %q, although globex has the same restriction", got)
+	}
 }
