@@ -7,7 +7,6 @@ import (
 
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // A schedule's catch_up is how late its work may start. So a scheduled Run whose server is down must not wait until its
@@ -71,12 +70,14 @@ func (w *waiter) observeCommitment(entry journal.Entry) {
 // An attempt that started earlier is not the last one, even if it has failed after end. The server may have returned meanwhile.
 func (w *waiter) delayWithinCatchUp(end time.Time, retryAfter time.Duration, now time.Time) (delay time.Duration, waits bool) {
 	left := max(end.Sub(now), 0)
-	wasLast := !w.lastRetry.RetryAt.Before(end)
-	if wasLast || left < retryAfter {
+	if w.isLastAttempt(end) || left < retryAfter {
 		return 0, false
 	}
 	return min(w.retryDelay(retryAfter), left), true
 }
+
+// isLastAttempt reports whether the latest retry was scheduled for the end of a wait.
+func (w *waiter) isLastAttempt(end time.Time) bool { return !w.lastRetry.RetryAt.Before(end) }
 
 // scheduleServerRetry is like [waiter.scheduleRetry], for a listing or a call. It schedules nothing, and returns false, if
 // the outage has outlasted catch_up. A failure of the runtime itself, such as a full pool, is no outage of the server.
@@ -103,10 +104,30 @@ func (w *waiter) scheduleServerRetry(cause outage, now time.Time) (waits bool) {
 // With a cached list, a scheduled Run would pay for a model request although its server is down. A session of the Run's own is
 // new, so it has no cached list. And during an outage, the connection repeats its latest error for up to 30 seconds, so the
 // Run's last attempt would fail although the server is back.
-func (t *turnRunner) mustReachServer(server *spec.Server, target *messages.Target) bool {
-	if _, isLimited := t.waits.catchUpEnd(t.now()); !isLimited || server.Optional {
+//
+// A retry spares the servers that it was not scheduled for, unless it is the last attempt. Its record names only one of several
+// that have failed, so [turnRunner.reachSparedServers] checks the others before the first turn starts.
+func (t *turnRunner) mustReachServer(index int, target *messages.Target) bool {
+	server := &t.spec.MCPServers[index]
+	end, isLimited := t.waits.catchUpEnd(t.now())
+	if !isLimited || server.Optional {
 		return false
 	}
 	isRetry := !t.waits.serverRetriesSince.IsZero()
-	return isRetry || (t.log.Turn == 0 && target.GetSession() == "")
+	if isRetry && (t.waits.lastRetry.Name == server.Name || t.waits.isLastAttempt(end)) {
+		return true
+	}
+	if t.log.Turn > 0 || target.GetSession() != "" {
+		return false
+	}
+	return !isRetry || !t.listings.spare(index)
+}
+
+// reachSparedServers lists the tools of the servers that a retry has spared, and reports whether there are any.
+func (t *turnRunner) reachSparedServers() bool {
+	indexes := t.listings.reopenSpared()
+	for _, index := range indexes {
+		t.emit(t.listAgain(index))
+	}
+	return len(indexes) > 0
 }

@@ -36,6 +36,9 @@ type listing struct {
 	held *getCatalogue
 	// lacksSlot means that the latest request to a stdio server failed for a lack of capacity.
 	lacksSlot bool
+	// isSpared means that a scheduled Run has accepted a cached list while it retried another server. isReopened means that
+	// the other server is back, so this one must respond too; see catchup.go.
+	isSpared, isReopened bool
 }
 
 // listed is what a turn has learned about a server.
@@ -127,6 +130,27 @@ func (l *listings) postpone(index int) { l.entries[index].done = true }
 func (l *listings) retry(index int) {
 	l.entries[index].requestID = ""
 	l.entries[index].retries++
+}
+
+// spare notes that a listing accepts a cached list for now. It returns false if the listing has been reopened.
+func (l *listings) spare(index int) bool {
+	listing := &l.entries[index]
+	listing.isSpared = !listing.isReopened
+	return listing.isSpared
+}
+
+// reopenSpared prepares another attempt for each spared listing, and returns their indexes.
+func (l *listings) reopenSpared() (indexes []int) {
+	for i := range l.entries {
+		if listing := &l.entries[i]; listing.isSpared {
+			listing.isSpared = false
+			listing.isReopened = true
+			listing.done = false
+			l.retry(i)
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
 }
 
 func (l *listings) retries(index int) int { return l.entries[index].retries }

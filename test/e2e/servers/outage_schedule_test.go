@@ -198,6 +198,59 @@ func TestSchedule_OutageFetchesNoListOfAnotherSession(t *testing.T) {
 	})
 }
 
+func TestSchedule_RetriesListOnlyTheFailingServer(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		healthy := silentServer(t, mcptest.Legacy("2025-11-25"))
+		shop := harness.NewLedger(t)
+		shop.On(mcptest.Any, mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting"))
+		runtime := serveSchedules(t, harness.Agent(t, nil, spec.Server{Name: "healthy", URL: healthy.URL()}, spec.Server{Name: "shop", URL: shop.URL()}))
+		settings := journal.ScheduleSettings{Spec: "agent", Input: "go", At: time.Now().Add(5 * time.Second), CatchUp: journal.CatchUp(50 * time.Second)}
+		_, err := runtime.Schedules(harness.Acme).Create(t.Context(), settings)
+		check(t, err)
+		time.Sleep(time.Minute) // the TTL sweep comes later
+		if got := len(healthy.Requests("tools/list")); got != 2 {
+			t.Errorf("the healthy server was listed %d times, want once for the first attempt and once for the last", got)
+		}
+	})
+}
+
+// Both servers have cached lists, and are down when the Run starts. Its catch_up is one minute.
+func TestSchedule_WaitsForEachOfTwoServers(t *testing.T) {
+	t.Parallel()
+	const justInTime = 59900 * time.Millisecond
+	for name, outages := range map[string][2]time.Duration{
+		"both are just in time": {justInTime, justInTime},
+		"the first is earlier":  {5 * time.Second, justInTime},
+		"the second is earlier": {justInTime, 5 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				shop := harness.NewLedger(t, mcptest.Cache(time.Hour, "private"))
+				bank := harness.NewLedger(t, mcptest.Cache(time.Hour, "private"))
+				agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()}, spec.Server{Name: "bank", URL: bank.URL()})
+				runtime := serveSchedules(t, agent)
+				countTools(t, runtime, harness.Acme, agent, "")
+				time.Sleep(30 * time.Second) // the lists are fetched again once the connections listen for changes
+
+				at := time.Now().Add(5 * time.Second)
+				for i, server := range []*mcptest.Server{shop.Server, bank.Server} {
+					server.On(mcptest.Any, mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting"))
+					time.AfterFunc(time.Until(at)+outages[i], func() { server.On(mcptest.Any) })
+				}
+				input := harness.Steps("shop__write {}", "bank__write {}")
+				settings := journal.ScheduleSettings{Spec: "agent", Input: input, At: at, CatchUp: journal.CatchUp(time.Minute)}
+				_, err := runtime.Schedules(harness.Acme).Create(t.Context(), settings)
+				check(t, err)
+				time.Sleep(3 * time.Minute)
+				if shop.Writes.Load() != 1 || bank.Writes.Load() != 1 {
+					t.Errorf("got %d and %d writes", shop.Writes.Load(), bank.Writes.Load())
+				}
+			})
+		})
+	}
+}
+
 // serveSchedules starts a runtime whose schedules can name the Spec "agent".
 func serveSchedules(t testing.TB, agent spec.Version) *psych.Runtime {
 	runtime := harness.Start(t, psych.Options{
