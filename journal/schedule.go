@@ -111,6 +111,9 @@ type StoredSchedule struct {
 	Holds []string
 	// Body is opaque to the store.
 	Body []byte
+	// Damaged reports that the store cannot decrypt the body, so Body is empty. Writing such a schedule back changes only its
+	// Revision and DueAt.
+	Damaged bool
 }
 
 // ErrScheduleChanged is the error of a write whose schedule has been changed or deleted since it was read.

@@ -229,7 +229,10 @@ func TestEncryptedStore_RejectsValuesFromOtherPlaces(t *testing.T) {
 			{"runs", "preview", `run_id = 'run1'`, `run_id = 'run2'`, listsBoth},
 			{"memory_files", "content", `name = 'crm1'`, `name = 'crm2'`, func() bool { return fails(s.MemoryFile(ctx, second)) }},
 			{"notes", "value", `name = 'titles/run1'`, `name = 'titles/run2'`, func() bool { return isMarked(s.Note(ctx, ann, "titles/run2")) }},
-			{"schedules", "body", `id = 'sch1'`, `id = 'sch2'`, func() bool { return fails(s.Schedule(ctx, "sch2")) }},
+			{"schedules", "body", `id = 'sch1'`, `id = 'sch2'`, func() bool {
+				stored := must(s.Schedule(ctx, "sch2"))
+				return stored.Damaged && stored.Body == nil
+			}},
 			{"documents", "body", `digest LIKE 'result-%'`, `digest LIKE 'part-%'`, func() bool {
 				return fails(s.ReadDocument(ctx, markedStart(0).Attachments[0].Digest))
 			}},

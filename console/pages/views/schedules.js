@@ -81,7 +81,7 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
     loaded(list, ({ schedules, next }) => [schedules.length === 0 ? empty("There are no schedules.") : table("Schedules", schedules, ({ id }) => id, [
       ["Spec", ({ spec, input }) => [text(spec), h("p", { class: "muted" }, text(input.slice(0, 80)))], "main"],
       ["Owner", ({ scope }) => person(scope, listed === "*" ? undefined : "bare")],
-      ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : zonedTime(at, zone))],
+      ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : at && zonedTime(at, zone))],
       ["Status", ({ status, paused_reason: reason, expires_at: expiry }) => [
         badge(status, status === "paused" ? "warn" : "neutral"),
         reason ? h("p", { class: "muted" }, text(reason)) : expiry && h("p", { class: "muted" }, "expires ", time(expiry)),

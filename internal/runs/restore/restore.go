@@ -146,6 +146,9 @@ func (s Store) schedules(ctx context.Context, discard bool) (items []Item, _ err
 
 // dueTimes describes the times of a schedule that have come and have no Run, or returns "".
 func (s Store) dueTimes(ctx context.Context, stored journal.StoredSchedule, discard bool) (string, error) {
+	if stored.Damaged { // it starts no Run
+		return "", nil
+	}
 	state, err := schedule.Decode(stored)
 	if err != nil {
 		return "", err

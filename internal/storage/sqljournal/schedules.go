@@ -19,6 +19,8 @@ const (
 		VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT DO NOTHING`
 	replaceSchedule = `UPDATE psych_journal.schedules SET revision = $4, due_at = $5, holds = $6, body = $7
 		WHERE id = $1 AND tenant = $2 AND principal = $3 AND revision + 1 = $4`
+	postponeSchedule = `UPDATE psych_journal.schedules SET revision = $4, due_at = $5
+		WHERE id = $1 AND tenant = $2 AND principal = $3 AND revision + 1 = $4`
 	addScheduleEvent = `INSERT INTO psych_journal.webhook_outbox (tenant, principal, spec, gateway, id, webhook, event, due_at)
 		VALUES ($1, $2, $3, 0, $4, $5, $6, $7)`
 )
@@ -41,6 +43,8 @@ func ofOwner(scope messages.Scope) string {
 	return ` WHERE tenant = $1 AND principal = $2`
 }
 
+// scanSchedule reads a schedule, and marks it if its body is damaged. An error would fail a whole listing, and would keep the
+// owner from deleting the schedule.
 func (s *Store) scanSchedule(row Row) (schedule journal.StoredSchedule, err error) {
 	var due *int64
 	err = row.Scan(&schedule.ID, &schedule.Scope.Tenant, &schedule.Scope.Principal, &schedule.Revision, &due, &schedule.Body)
@@ -51,15 +55,15 @@ func (s *Store) scanSchedule(row Row) (schedule journal.StoredSchedule, err erro
 		schedule.DueAt = time.UnixMilli(*due).UTC()
 	}
 	schedule.Body, err = s.sealing.open(scheduleBody, schedule.Body, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal)
-	return schedule, err
+	if err != nil {
+		schedule.Body = nil
+		schedule.Damaged = true
+	}
+	return schedule, nil
 }
 
 // PutSchedule implements [journal.ScheduleStore].
 func (s *Store) PutSchedule(ctx context.Context, schedule journal.StoredSchedule, events ...journal.Delivery) error {
-	statement := replaceSchedule
-	if schedule.Revision == 1 {
-		statement = addSchedule
-	}
 	var due any
 	if !schedule.DueAt.IsZero() {
 		due = schedule.DueAt.Add(time.Millisecond - 1).UnixMilli() // rounded up, so that it is never listed early
@@ -75,10 +79,18 @@ func (s *Store) PutSchedule(ctx context.Context, schedule journal.StoredSchedule
 			d.Tenant, d.Event.Data.Scope.Principal, d.Event.Data.Spec, d.ID, d.Webhook, event, d.DueAt.UnixMilli(),
 		}})
 	}
-	body := s.sealing.seal(scheduleBody, schedule.Body, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal)
+	statement := postponeSchedule
+	arguments := []any{schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due}
+	if !schedule.Damaged {
+		statement = replaceSchedule
+		if schedule.Revision == 1 {
+			statement = addSchedule
+		}
+		body := s.sealing.seal(scheduleBody, schedule.Body, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal)
+		arguments = append(arguments, strings.Join(schedule.Holds, " "), body)
+	}
 	return s.db.Write(forTenant(ctx, schedule.Scope.Tenant), func(ctx context.Context, tx Tx) error {
-		affected, err := tx.Exec(ctx, statement,
-			schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due, strings.Join(schedule.Holds, " "), body)
+		affected, err := tx.Exec(ctx, statement, arguments...)
 		if err != nil {
 			return err
 		}

@@ -15,12 +15,16 @@ func (m *Manager) exportSchedules(ctx context.Context, scope messages.Scope, w *
 			return err
 		}
 		for _, stored := range page {
+			after = stored.ID
+			if stored.Damaged {
+				w.Line("schedule", schedule.ViewOfDamaged(stored))
+				continue
+			}
 			state, err := schedule.Decode(stored)
 			if err != nil {
 				return err
 			}
 			w.Line("schedule", state.View(time.Now()))
-			after = stored.ID
 		}
 	}
 	return w.err
