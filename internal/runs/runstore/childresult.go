@@ -88,9 +88,9 @@ func StoppedByMessage(call journal.Call) bool {
 	return call.Finished != nil && call.Finished.Rule == stale.ByMessage
 }
 
-// maxRemarkBytes is the size of a remark such as "Let me look that up". A parent's model pays for all that it reads, so it
+// MaxRemarkBytes is the size of a remark such as "Let me look that up". A parent's model pays for all that it reads, so it
 // does not get a child's remarks.
-const maxRemarkBytes = 300
+const MaxRemarkBytes = 300
 
 // resultOf returns what the caller of a child gets for its answer. A program uses that as a value, so it gets only the final
 // response. A model also gets what the user told the child, and what the child wrote beside its calls, if that includes a
@@ -103,7 +103,7 @@ func (d Delegation) resultOf(answer string, isStructured bool, work childWork) s
 	case isForProgram:
 		return answer
 	}
-	isReport := func(text string) bool { return len(text) > len(answer)+maxRemarkBytes }
+	isReport := func(text string) bool { return len(text) > len(answer)+MaxRemarkBytes }
 	if isStructured || !slices.ContainsFunc(work.besideCalls, isReport) {
 		return answer + work.userLines
 	}
@@ -242,6 +242,7 @@ func (w *childWork) observe(entry journal.Entry, state *journal.State) {
 }
 
 // finalText returns a completed child's final response. That is its text, unless 0.17.0 has put an earlier response before it.
+// If that response is empty, the text is the report that preceded it.
 func (w *childWork) finalText(text string) string {
 	if strings.TrimSpace(w.lastResponse) == "" {
 		return text
