@@ -1,13 +1,16 @@
 package runs_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 var salesReport = strings.Repeat("Sales rose. ", 50) + "That is all."
@@ -57,6 +60,61 @@ func TestText_IsTheReportBeforeAnEmptyFinalResponse(t *testing.T) {
 		harness.Virtual(t, func(t testing.TB) {
 			f := newFixtureWithModel(t, silentAfter(test.responses...), psych.Options{Approvals: harness.NoApprovals}, nil)
 			if got := f.wait(f.start("go"), journal.StateCompleted).Text; got != test.want {
+				t.Errorf("%s: the text is %q", name, got)
+			}
+		})
+	}
+}
+
+// Each of these calls has the outcome "ok", but the report was written before its result, which may contradict it.
+func TestText_OmitsAReportWhoseCallWentAnotherWay(t *testing.T) {
+	for name, test := range map[string]struct {
+		call   model.ToolCall
+		decide func(ctx context.Context, runs psych.Runs, id string) error
+		want   string
+	}{
+		"an approved call": {
+			call: harness.Call("c", "crm__write", `{"n":100}`),
+			decide: func(ctx context.Context, runs psych.Runs, id string) error {
+				return runs.Approve(ctx, id, "", "boss")
+			},
+			want: salesReport,
+		},
+		"an edited call": {
+			call: harness.Call("c", "crm__write", `{"n":100}`),
+			decide: func(ctx context.Context, runs psych.Runs, id string) error {
+				return runs.Approve(ctx, id, "", "boss", psych.WithArguments([]byte(`{"n":5}`)))
+			},
+		},
+		"a sub-agent's denied call": {
+			call: harness.Call("c", "child", `{"task":"crm__write"}`),
+			decide: func(ctx context.Context, runs psych.Runs, id string) error {
+				return runs.Deny(ctx, id, "", "boss", "no")
+			},
+		},
+		"a declined question": {
+			call: harness.Call("c", "ask_user", `{"question":"Really?"}`),
+			decide: func(ctx context.Context, runs psych.Runs, id string) error {
+				return runs.Decline(ctx, id, "", "ann")
+			},
+		},
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			root := silentAfter(model.Response{Text: salesReport, ToolCalls: []model.ToolCall{test.call}})
+			port := respondFunc(func(request model.Request) (model.Response, error) {
+				if request.Messages[0].Text == "go" {
+					return root.Generate(t.Context(), request, nil)
+				}
+				return commands{}.Generate(t.Context(), request, nil)
+			})
+			options := psych.Options{Store: harness.NewStore(t), Approvals: approval.Rules{Always: []string{"crm__write"}}}
+			f := newFixtureWithModel(t, port, options, func(s *spec.Spec) { s.AskUser = true })
+			run := f.start("go")
+			f.wait(run, psych.StateSuspended)
+			if err := test.decide(t.Context(), f.Runs(), run.ID()); err != nil {
+				t.Fatal(name, err)
+			}
+			if got := f.resume(run.ID(), journal.StateCompleted).Text; got != test.want {
 				t.Errorf("%s: the text is %q", name, got)
 			}
 		})
