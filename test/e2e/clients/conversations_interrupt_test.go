@@ -2,12 +2,14 @@ package clients_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -60,6 +62,22 @@ func TestInterrupt_AbortsQueuedRunsAndReadsTheirMessages(t *testing.T) {
 		f.expectNoTurn(refund)
 		f.expectNoTurn(other)
 		f.expectLine(first, first, refund, other, stop)
+	})
+}
+
+// The user sends the queued messages together with the interrupt, and no response to them has started.
+func TestInterrupt_DoesNotMarkQueuedMessagesAsStopped(t *testing.T) {
+	durable(t, nil, func(f *conversationFixture) {
+		first := f.send("", "call pay")
+		f.send(first, "b")
+		f.send(first, "c")
+		f.rests(f.send(first, "also d", psych.Interrupt()), journal.StateCompleted, 0)
+		messages := f.model.request().Messages
+		var read []string
+		for _, message := range messages[len(messages)-4:] {
+			read = append(read, message.Text)
+		}
+		equal(f.t, "the last messages", strings.Join(read, "|"), runlog.Stopped().Text+"|b|c|also d")
 	})
 }
 
