@@ -188,7 +188,8 @@ function serverOutage(records) {
 /** @param {Run} run @param {LiveRun} live @param {Display} display */
 function ending(run, { trace, draft, reasoning }, { files, collapsed, isRepeat }) {
   const { records, finished, spans } = trace;
-  const lastText = records.findLast((record) => record.type === "model_call_finished")?.text;
+  // If the final response is empty, the Run's text may be the response before it.
+  const lastText = records.filter((record) => record.type === "model_call_finished").map((record) => record.text?.trim()).findLast(Boolean);
   const outputLabel = finished?.state === "completed" ? "Validated output" : "Output of the failed Run";
   const unsuccessful = finished && finished.state !== "completed" && stateBadge({ ...run, status: finished.state, waits_for: undefined });
   return [
@@ -199,7 +200,7 @@ function ending(run, { trace, draft, reasoning }, { files, collapsed, isRepeat }
     serverOutage(records),
     !finished && run.status === "running" && !isQueued(run) && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
     run.status === "suspended" && stateBadge(run),
-    finished?.text && !(lastText && finished.text.endsWith(lastText)) && h(Markdown, { source: finished.text, files }),
+    finished?.text && !(lastText && finished.text.trimEnd().endsWith(lastText)) && h(Markdown, { source: finished.text, files }),
     finished?.output && [h("h3", { class: "label" }, outputLabel), block(finished.output, outputLabel, textOrJSON)],
     finished?.state === "failed" && (finished.text || finished.output) && unfinishedWork(),
     run.reached_length_limit ? tooLong() : incomplete(finished?.incomplete_text, files) || unsuccessful,
