@@ -45,10 +45,13 @@ func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Faul
 	}
 }
 
-// isKnown reports whether l has the same pages as the last list that the session has accepted.
+// isKnown reports whether l has the same pages as the session's last list, or as one that another session has compared.
 func (s *Session) isKnown(l *listing) bool {
-	last := s.lastList.Load()
-	return last != nil && last.rawDigest == l.rawDigest()
+	digest := l.rawDigest()
+	if last := s.lastList.Load(); last != nil && last.rawDigest == digest {
+		return true
+	}
+	return s.options.Lists.wasCompared(comparedList{s.options.URL, digest})
 }
 
 // cacheBriefly shortens the TTL of a list whose pages may not fit together, so that the next fetch soon confirms or corrects it.
@@ -79,7 +82,11 @@ func (s *Session) changedBetweenPages(ctx context.Context, credential string, l 
 		l.cacheBriefly()
 		return false
 	}
-	return len(again.pages) > len(l.pages) || !slices.EqualFunc(again.pages, l.pages[:len(again.pages)], haveSameNames)
+	if len(again.pages) > len(l.pages) || !slices.EqualFunc(again.pages, l.pages[:len(again.pages)], haveSameNames) {
+		return true
+	}
+	s.options.Lists.noteCompared(comparedList{s.options.URL, l.rawDigest()})
+	return false
 }
 
 // haveSameNames reports whether two pages name the same tools. Their order and descriptions may differ in each response.

@@ -71,6 +71,20 @@ func TestListTools_ComparesPagesOnlyOfNewList(t *testing.T) {
 	}
 }
 
+func TestListTools_ComparesPagesOncePerServer(t *testing.T) {
+	var lists mcpwire.ToolLists
+	for range 2 {
+		p := newPeer(t, modern)
+		p.handle("tools/list", byOffset(func(int) string { return "a b c d e" }))
+		for _, want := range []int{5, 8} {
+			list(t, connect(t, p, func(o *mcpwire.Options) { o.Lists = &lists }), "")
+			if got := len(p.seen("tools/list")); got != want {
+				t.Errorf("the sessions have sent %d requests, want %d", got, want)
+			}
+		}
+	}
+}
+
 func TestListTools_KeepsListBrieflyIfComparisonFails(t *testing.T) {
 	p := newPeer(t, modern)
 	pages := byOffset(func(int) string { return "a b c" })

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"weak"
 
+	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -15,6 +16,40 @@ import (
 type ToolLists struct {
 	mu    sync.Mutex
 	known map[listKey]weak.Pointer[toolList]
+	// compared holds the recent lists whose pages are known to fit together. It is created on first use.
+	compared *cache.Cache[comparedList, struct{}]
+}
+
+// comparedList identifies a list by its server's URL and its [listing.rawDigest]. Without the URL, a tenant's own server could
+// count requests to learn which lists other servers have.
+type comparedList struct{ url, digest string }
+
+const maxComparedLists = 1024
+
+// noteCompared records that the pages of a list fit together. With "session: run", each Run would otherwise compare them again.
+func (l *ToolLists) noteCompared(list comparedList) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.compared == nil {
+		l.compared = cache.New[comparedList, struct{}](maxComparedLists)
+	}
+	l.compared.Put(list, struct{}{}, 1)
+}
+
+func (l *ToolLists) wasCompared(list comparedList) bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.compared == nil {
+		return false
+	}
+	_, found := l.compared.Get(list)
+	return found
 }
 
 // listKey is the key of a tool list in [ToolLists]. Its etag field is the digest of the list's raw pages; see
