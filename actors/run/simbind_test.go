@@ -9,6 +9,7 @@ import (
 	_ "github.com/psych-systems/psych-go/approval/cel"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -59,6 +60,8 @@ type simBind struct {
 	// current is an index of simBindings.
 	current    int
 	hasChanged bool
+	// hasLackedValue means that the tenant has lacked the bound value at some time.
+	hasLackedValue bool
 }
 
 func (s *simulation) binding() simBinding {
@@ -71,9 +74,17 @@ func (s *simulation) binding() simBinding {
 // maybeRebind plays the operator, between two events.
 func (s *simulation) maybeRebind() {
 	if s.has[useBind] && s.sometimes(faultRebind, 40) {
-		s.bind = simBind{current: s.rng.IntN(len(simBindings)), hasChanged: true}
+		s.bind.current = s.rng.IntN(len(simBindings))
+		s.bind.hasChanged = true
+		s.bind.hasLackedValue = s.bind.hasLackedValue || s.binding().lacksValue
 		s.log("the operator binds the customer %q (value is missing: %t)", s.binding().customer, s.binding().lacksValue)
 	}
+}
+
+// wasRefusedForMissingValue reports whether a call was refused because its bound argument could not be filled in. The turn's
+// offer decides that, so the operator may have supplied the value since.
+func (s *simulation) wasRefusedForMissingValue(finished journal.ToolCallFinished) bool {
+	return s.bind.hasLackedValue && strings.Contains(finished.Result, "you are not permitted to use it")
 }
 
 // declareCustomer adds the argument customer to a server's tools.
