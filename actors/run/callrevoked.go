@@ -14,6 +14,10 @@ func (c *callRunner) failIfRevoked(call *toolCall, now time.Time) bool {
 	if err == nil || call.task != nil {
 		return false
 	}
+	if call.program != nil { // a replay has the open calls of its earlier execution
+		c.programs.refuseHeld(call.id)
+		c.programs.settleRemaining(call.id)
+	}
 	finished := failed(err)
 	finished.Verdict = journal.VerdictDeny
 	finished.Rule = gate.ByAccess
