@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -14,6 +15,9 @@ type hindrances struct {
 	messages int
 	// refusals counts the rejected messages of a quiet walk, and the refused calls of Runs that were not cancelled.
 	refusals int
+	// These are parts of refusals. questions counts the calls of ask_user and connect_server, as when a message has ended their
+	// wait. staleWrites counts the writes that the user's next message has stopped.
+	questions, staleWrites int
 	// holds and logins count the calls that have waited for an approver and for a login.
 	holds, logins int
 	// unknown counts the writes whose outcome is unknown.
@@ -24,6 +28,8 @@ type hindrances struct {
 func (h *hindrances) add(more hindrances) {
 	h.messages += more.messages
 	h.refusals += more.refusals
+	h.questions += more.questions
+	h.staleWrites += more.staleWrites
 	h.holds += more.holds
 	h.logins += more.logins
 	h.unknown += more.unknown
@@ -49,16 +55,28 @@ func (h *hindrances) addRun(run *recordedRun) {
 			h.unknown++
 		}
 		if call.outcome == journal.OutcomeRefused && !call.outlastedCancel {
-			h.refusals++
+			h.addRefusal(call)
 		}
+	}
+}
+
+func (h *hindrances) addRefusal(call *recordedCall) {
+	h.refusals++
+	switch {
+	case call.name == "ask_user", call.name == "connect_server":
+		h.questions++
+	case call.rule == stale.ByMessage:
+		h.staleWrites++
 	}
 }
 
 func (h *hindrances) String() string {
 	perThousand := func(count int) float64 { return 1000 * float64(count) / float64(max(h.messages, 1)) }
-	const format = "%d messages; for each 1,000: %.1f holds, %.1f refusals, %.1f unknown outcomes, %.1f failed Runs, %.1f logins"
+	refusals := fmt.Sprintf("%.1f refusals (%.1f of questions, %.1f of writes after a new message)",
+		perThousand(h.refusals), perThousand(h.questions), perThousand(h.staleWrites))
+	const format = "%d messages; for each 1,000: %.1f holds, %s, %.1f unknown outcomes, %.1f failed Runs, %.1f logins"
 	return fmt.Sprintf(format, h.messages,
-		perThousand(h.holds), perThousand(h.refusals), perThousand(h.unknown), perThousand(h.failedRuns), perThousand(h.logins))
+		perThousand(h.holds), refusals, perThousand(h.unknown), perThousand(h.failedRuns), perThousand(h.logins))
 }
 
 // recordedRun is what a Run's records show. It uses only fields that the last release writes too.
@@ -81,6 +99,8 @@ type recordedCall struct {
 	startedAt           time.Time
 	isHeld, neededLogin bool
 	outcome             journal.Outcome
+	// rule is the rule that has refused the call, if any.
+	rule string
 	// hasResult means that the outcome is the tool's own, even if that is an error.
 	hasResult bool
 	// outlastedCancel means that the call had no outcome when its Run was cancelled.
@@ -116,6 +136,7 @@ func (r *recordedRun) apply(record journal.Record) {
 	case journal.ToolCallFinished:
 		call := r.call(entry.CallID, entry.Name, nil)
 		call.outcome = entry.Outcome
+		call.rule = entry.Rule
 		call.hasResult = entry.Outcome == journal.OutcomeOK || (entry.Error != nil && entry.Error.Kind == failure.KindMcpToolError)
 		call.outlastedCancel = !r.cancelledAt.IsZero()
 	case journal.RunFinished:
