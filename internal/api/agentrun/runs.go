@@ -95,6 +95,12 @@ func (r Runs) Unfinished(ctx context.Context, newest journal.RunInfo) (ids []str
 	}
 }
 
+// AwaitStart reports whether a queued Run has left the queue. If the Run in progress has been cancelled, it waits a few seconds
+// for that; see [runstore.AwaitStart].
+func (r Runs) AwaitStart(ctx context.Context, id string) (bool, error) {
+	return runstore.AwaitStart(ctx, r.store, id)
+}
+
 // Summarize returns a Run's current state without its conversation. The error for an unknown Run matches
 // [runlog.ErrUnknownRun].
 func (r Runs) Summarize(ctx context.Context, id string) (*runlog.Summary, error) {

@@ -44,10 +44,39 @@ func AwaitStopped(ctx context.Context, store journal.Store, call journal.Earlier
 		if outcome != "" || err != nil || !time.Now().Before(deadline) {
 			return outcome
 		}
-		if backoff.Sleep(ctx, backoff.Exponential(20*time.Millisecond, 250*time.Millisecond, attempt)) != nil {
+		if backoff.Sleep(ctx, stoppedPollDelay(attempt)) != nil {
 			return ""
 		}
 	}
+}
+
+// AwaitStart waits for a Run that is queued behind a cancelled one, which may still be letting a write finish. It reports
+// whether the Run has left the queue. It returns false immediately if the Run in progress has not been cancelled.
+func AwaitStart(ctx context.Context, store journal.Store, id string) (bool, error) {
+	deadline := time.Now().Add(stoppedTimeout)
+	for attempt := 1; ; attempt++ {
+		run, err := Find(ctx, store, id)
+		if run == nil || Withdrawn(&run.State) {
+			return false, err
+		}
+		if !run.Queued {
+			return true, nil
+		}
+		for run != nil && run.Queued {
+			run, err = Find(ctx, store, run.Started.Follows)
+		}
+		isWorking := run != nil && run.Cancelled == nil && run.Finished == nil
+		if err != nil || isWorking || !time.Now().Before(deadline) {
+			return false, err
+		}
+		if err := backoff.Sleep(ctx, stoppedPollDelay(attempt)); err != nil {
+			return false, err
+		}
+	}
+}
+
+func stoppedPollDelay(attempt int) time.Duration {
+	return backoff.Exponential(20*time.Millisecond, 250*time.Millisecond, attempt)
 }
 
 // outcomeFinder searches the records of a Run for the outcome of one call.

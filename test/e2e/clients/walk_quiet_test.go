@@ -69,19 +69,23 @@ func walkQuietlyInVirtualTime(t *testing.T, walks []quietWalk) (result quietResu
 }
 
 // TestWalk_QuietAgainstTheLastRelease takes the same walks with this tree's binary and with the last release's, in real time.
-// The release is only counted, because it need not keep this tree's invariants.
+// The release is only counted, because it need not keep this tree's invariants. Whether a message arrives before a write
+// depends on the machine's load, so both binaries are built first, and then walk at the same time.
 func TestWalk_QuietAgainstTheLastRelease(t *testing.T) {
 	testenv.LargePeer(t, "walks in real time")
 	walks := randomQuietWalks(harness.Seed(t), countOfWalks(t, 36))
+	released := testenv.ReleasedBinary(t, testenv.LastRelease)
+	current := testenv.RuntimeBinary(t)
 	walkWith := func(t *testing.T, binary string) *quietResult {
+		t.Parallel()
 		w := newQuietWorld(t, walks)
 		w.serveBinary(binary)
 		result := w.walkAll()
 		t.Log(&result.hindrances)
 		return &result
 	}
-	t.Run("last release", func(t *testing.T) { walkWith(t, testenv.ReleasedBinary(t, testenv.LastRelease)) })
-	t.Run("this tree", func(t *testing.T) { walkWith(t, testenv.RuntimeBinary(t)).requireUnbroken(t) })
+	t.Run("last release", func(t *testing.T) { walkWith(t, released) })
+	t.Run("this tree", func(t *testing.T) { walkWith(t, current).requireUnbroken(t) })
 }
 
 // The invariants prove nothing unless the steps really meet a write in flight or a wait, in every protocol.
@@ -97,6 +101,8 @@ func TestWalk_QuietSituations(t *testing.T) {
 		"a stopped sub-agent":         {steps: "send delegate; stop 1; send single", stopped: 1},
 		"an interrupt":                {steps: "send sequence; interrupt single 2", stopped: 1},
 		"an edit":                     {steps: "send chat; send single; edit single 1", stopped: 1},
+		"an edit of an interrupt":     {steps: "send single; interrupt chat 1; edit single", stopped: 1},
+		"an edit of a second one":     {steps: "send single; interrupt chat 1; interrupt chat; edit single", stopped: 1},
 		"a Regenerate":                {steps: "send chat; send single; edit same 1", stopped: 1, holds: 1},
 		"a message before Stop":       {steps: "send single; steer chat 1; stop", stopped: 1},
 		"a message during a question": {steps: "send ask; steer chat 1s"},
