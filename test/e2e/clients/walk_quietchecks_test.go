@@ -50,7 +50,7 @@ func (u *quietUser) result() (result quietResult) {
 	}
 	// The records lack rejected messages, and show an answer to a question as no message.
 	result.messages = u.written
-	result.refusals += len(u.rejections)
+	result.refusals += len(u.rejections) + u.rejectedEdits
 	if len(u.broken) > 0 {
 		result.broken = []string{fmt.Sprintf("%v\n\t%s", u.quietWalk, strings.Join(u.broken, "\n\t"))}
 	}

@@ -35,6 +35,10 @@ type quietUser struct {
 	accepted []string
 	// rejections holds the response to each message that the runtime has rejected.
 	rejections []string
+	// hasQueued means that a message after the last one of chat has got a Run of its own. An edit would drop that message while it
+	// is queued, so the runtime rejects the edit. rejectedEdits counts those.
+	hasQueued     bool
+	rejectedEdits int
 	// chat holds the messages that the user's client shows, without those that steer or are queued. chatRun is the Run of the last.
 	chat    []string
 	chatRun string
@@ -96,6 +100,10 @@ func (u *quietUser) take(step quietStep) {
 	default:
 		got = u.sendToConversation(object{"input": text, "mode": step.action})
 	}
+	if step.action == "edit" && u.hasQueued && got.Get("error.code").Str == "run_unfinished" {
+		u.rejectedEdits++
+		return
+	}
 	if got.status >= http.StatusBadRequest || got.Get("error.code").Exists() {
 		u.rejections = append(u.rejections, fmt.Sprintf("%s %s got %d %s", step.action, text, got.status, got.Raw))
 		return
@@ -109,6 +117,7 @@ func (u *quietUser) take(step quietStep) {
 		u.chat[len(u.chat)-1] = text
 		u.chatRun = got.run
 	}
+	u.hasQueued = got.run != u.chatRun
 }
 
 // write returns the text of a step's message. An edit that asks for the same is a Regenerate, so it keeps the whole text.
