@@ -137,7 +137,7 @@ func (r *simRun) checkRepeat(started journal.ToolCallStarted) {
 		r.lost.approvedTools = append(r.lost.approvedTools, started.Name)
 		return
 	}
-	if r.actor != nil && r.actor.m.ending != nil { // the start was queued before the Run began to finish
+	if truth.isAppendedWhileFinishing { // the start was queued before the Run began to finish
 		truth.mustNotBeSent = true
 		return
 	}
