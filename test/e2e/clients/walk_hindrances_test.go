@@ -97,6 +97,7 @@ type recordedCall struct {
 	// start is nil unless the call has started.
 	start               *journal.ToolCallStarted
 	startedAt           time.Time
+	finishedAt          time.Time
 	isHeld, neededLogin bool
 	outcome             journal.Outcome
 	// rule is the rule that has refused the call, if any.
@@ -136,6 +137,7 @@ func (r *recordedRun) apply(record journal.Record) {
 	case journal.ToolCallFinished:
 		call := r.call(entry.CallID, entry.Name, nil)
 		call.outcome = entry.Outcome
+		call.finishedAt = record.At
 		call.rule = entry.Rule
 		call.hasResult = entry.Outcome == journal.OutcomeOK || (entry.Error != nil && entry.Error.Kind == failure.KindMcpToolError)
 		call.outlastedCancel = !r.cancelledAt.IsZero()

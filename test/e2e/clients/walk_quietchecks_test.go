@@ -105,7 +105,9 @@ func (u *quietUser) checkWrite(call *recordedCall, all []*recordedCall) {
 // mayRepeat reports whether an equal call justifies holding c. One that fails does so only until its Run has finished.
 func (c *recordedCall) mayRepeat(earlier *recordedCall) bool {
 	mayHaveSucceeded := earlier.outcome == journal.OutcomeOK || c.turnAt.Before(earlier.run.finishedAt)
-	return earlier != c && earlier.wasStopped() && mayHaveSucceeded
+	// The runtime compares times. A write that finished in the millisecond of Stop counts too, and its user cannot have seen that.
+	finishedWithStop := earlier.hasResult && earlier.finishedAt.Equal(earlier.run.cancelledAt)
+	return earlier != c && (earlier.wasStopped() || finishedWithStop) && mayHaveSucceeded
 }
 
 // mustBeHeld reports whether c follows a stopped refund that has succeeded, and whose repeat no approver has allowed yet.
