@@ -241,3 +241,23 @@ func TestListTools_KeepsListBrieflyIfItKeepsChanging(t *testing.T) {
 		t.Errorf("got %q for %d ms", names(got), got.GetTtlMs())
 	}
 }
+
+func TestListTools_ReplacesSessionWhoseReplacementWasLostToo(t *testing.T) {
+	p := newPeer(t, legacy)
+	s := connect(t, p)
+	p.handle("tools/list", rpcErrorWith(200, -32600))
+	if _, err := s.ListTools(t.Context(), "", ""); err == nil {
+		t.Fatal("the listing has succeeded in a lost session")
+	}
+	lost := p.session()
+	p.handle("tools/list", func(w http.ResponseWriter, r *request) {
+		if r.Header.Get("Mcp-Session-Id") == lost {
+			rpcErrorWith(200, -32600)(w, r)
+			return
+		}
+		p.standard(w, r)
+	})
+	if l, err := s.ListTools(t.Context(), "", ""); names(l) != "echo" {
+		t.Errorf("got %q and %v", names(l), err)
+	}
+}

@@ -31,9 +31,8 @@ type renewals struct {
 	// lastProbe is when the last probe started. lastForced is when a session was last replaced although its
 	// probe succeeded.
 	lastProbe, lastForced time.Time
-	// probedInVain is true if the last probe has not helped: the session was kept, or the request failed in the new one too.
-	// Any success resets it.
-	probedInVain bool
+	// probes counts the probes since the last request that succeeded.
+	probes int
 	// rejectedToken is the version of the OAuth token that the server last rejected with 401, or 0. Some servers also
 	// respond with 401 to a session that they have lost. One rejection probably means that the token has expired, but
 	// if its replacement is rejected too, the session is the likelier cause.
@@ -60,19 +59,6 @@ type renewal struct {
 	// is closed.
 	probeFault *Fault
 	agreed     *negotiated
-	// needsToken is true if one of the renewal's requests has failed for want of a new token. Its result then says
-	// nothing about the session.
-	needsToken bool
-}
-
-// noteFault records the fault, or nil, of one of the renewal's requests.
-func (r *renewal) noteFault(fault *Fault) {
-	if fault == nil {
-		return
-	}
-	if version, _, _, refused := fault.Refusal(); refused && version != 0 {
-		r.needsToken = true
-	}
 }
 
 const (
@@ -90,20 +76,16 @@ const (
 	// succeeds. stuckAfter must have passed too. Time alone is not enough, because two unrelated failures may be
 	// separated by an idle hour.
 	minStuckFaults = 5
+	// maxEagerProbes is how many probes in a row a failed listing starts regardless of minProbeInterval. One is not enough,
+	// because the token may expire during the probe, or the new session may be lost too.
+	maxEagerProbes = 3
 )
 
 func (r *renewals) noteSuccess() {
 	r.mu.Lock()
 	r.suspectCount = 0
 	r.rejectedToken = 0
-	r.probedInVain = false
-	r.mu.Unlock()
-}
-
-// noteFailedRepeat records that a request has failed in the new session too.
-func (r *renewals) noteFailedRepeat() {
-	r.mu.Lock()
-	r.probedInVain = true
+	r.probes = 0
 	r.mu.Unlock()
 }
 
@@ -156,7 +138,7 @@ func (s *streamable) renew(ctx context.Context, old *negotiated, m *Message, fau
 // one only if it follows another suspicious fault, and at most once per minProbeInterval.
 //
 // A listing is different, because no tool can have caused its error, and its failure would fail the whole Run. If the server
-// itself, and not a proxy, seems to have sent the error, one weak sign is enough, unless the last probe has not helped.
+// itself, and not a proxy, seems to have sent the error, one weak sign is enough, unless several probes have not helped.
 func (s *streamable) joinRenewal(old *negotiated, m *Message, fault *Fault) *renewal {
 	suspect, strong := fault.suggestsLostSession()
 	r := &s.renewals
@@ -180,7 +162,7 @@ func (s *streamable) joinRenewal(old *negotiated, m *Message, fault *Fault) *ren
 		r.since = time.Now()
 	}
 	isFromServer := fault.Status < http.StatusBadRequest || fault.Status == http.StatusInternalServerError
-	isUrgent := strong || (m.Method == methodListTools && isFromServer && !r.probedInVain)
+	isUrgent := strong || (m.Method == methodListTools && isFromServer && r.probes < maxEagerProbes)
 	if !isUrgent && (r.suspectCount == 1 || time.Since(r.lastProbe) < minProbeInterval) {
 		return nil
 	}
@@ -196,7 +178,7 @@ func (s *streamable) joinRenewal(old *negotiated, m *Message, fault *Fault) *ren
 	}
 	r.flight = flight
 	r.lastProbe = time.Now()
-	r.probedInVain = true
+	r.probes++
 	return flight
 }
 
@@ -213,16 +195,12 @@ func (s *streamable) runRenewal(ctx context.Context, flight *renewal, credential
 	if flight.agreed != nil {
 		s.agreed.Store(flight.agreed)
 		s.renewals.suspectCount = 0
-		s.renewals.probedInVain = false
 		if flight.probeFault == nil {
 			s.renewals.lastForced = time.Now()
 		}
 		s.dropSessionState()
 	} else {
 		s.renewals.flight = nil
-		if flight.needsToken {
-			s.renewals.probedInVain = false
-		}
 	}
 	close(flight.done)
 }
@@ -232,7 +210,6 @@ func (s *streamable) runRenewal(ctx context.Context, flight *renewal, credential
 // revision, replace marks the whole connection as lost, so that its owner connects and negotiates again.
 func (s *streamable) replace(ctx context.Context, flight *renewal, credential string) {
 	agreed, fault := s.open(ctx, credential)
-	flight.noteFault(fault)
 	if fault != nil {
 		s.Logger.Debug("cannot reopen a lost session", zap.String("server", s.Server), zap.Error(fault))
 		oldSessionUnusable := flight.stuck && flight.probeFault != nil
@@ -261,7 +238,6 @@ func (s *streamable) probeSession(ctx context.Context, flight *renewal, credenti
 	ctx, cancel := context.WithTimeout(ctx, s.ProbeTimeout)
 	defer cancel()
 	_, fault := s.sendOnce(ctx, &Message{Method: methodListTools, Params: []byte("{}"), Credential: credential}, flight.old)
-	flight.noteFault(fault)
 	if fault == nil || fault.aboutRequest() {
 		return nil
 	}
