@@ -26,7 +26,7 @@ const (
 // or the pages may not fit together. fetch then starts again, and finally settles for what it gets.
 func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Fault) {
 	for attempt := 1; ; attempt++ {
-		l, fault := s.fetchPages(ctx, credential, allPages)
+		l, fault := s.fetchPages(ctx, credential, allPages, attempt > 1)
 		isLast := attempt == maxFetches
 		switch {
 		case fault != nil:
@@ -77,7 +77,7 @@ func (s *Session) changedBetweenPages(ctx context.Context, credential string, l 
 		ctx = limited
 	}
 	defer membudget.Mark(ctx)()
-	again, fault := s.fetchPages(ctx, credential, l.responses-1)
+	again, fault := s.fetchPages(ctx, credential, l.responses-1, true)
 	if fault != nil {
 		l.cacheBriefly()
 		return false
@@ -114,16 +114,19 @@ func (l *listing) repeatsTool() (repeats bool) {
 }
 
 // fetchPages fetches the first count pages of the tool list. If it fails, it also returns the pages before the failure.
-func (s *Session) fetchPages(ctx context.Context, credential string, count int) (*listing, *Fault) {
+// isRepeat means that the same listing has sent requests before.
+func (s *Session) fetchPages(ctx context.Context, credential string, count int, isRepeat bool) (*listing, *Fault) {
 	l := newListing()
 	seen := make(map[string]bool)
 	limit := s.options.responseLimit()
 	for cursor := []byte(nil); ; {
-		reply, fault := s.exchanger.Exchange(ctx, &Message{
-			Method:     methodListTools,
-			Params:     s.listParams(cursor),
-			Credential: credential,
-		})
+		request := &Message{Method: methodListTools, Params: s.listParams(cursor), Credential: credential}
+		if isRepeat || cursor != nil { // the previous response may have been slow, and the user may have disconnected meanwhile
+			if denied := s.options.recheck(ctx, request); denied != nil {
+				return l, denied
+			}
+		}
+		reply, fault := s.exchanger.Exchange(ctx, request)
 		if fault != nil {
 			if fault.Server != nil && fault.Server.Code == codeMethodNotFound && !s.tools && cursor == nil {
 				return l, nil

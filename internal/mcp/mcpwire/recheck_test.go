@@ -3,6 +3,7 @@ package mcpwire_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"testing"
 
@@ -52,6 +53,27 @@ func TestCallTool_RechecksAfterHeaderRefresh(t *testing.T) {
 		sent := len(p.seen("sql"))
 		if sent != test.wantSent || !errors.Is(err, test.want) || (err != nil && maybeRan(err)) {
 			t.Errorf("%s: the call was sent %d times, and its error is %v", name, sent, err)
+		}
+	}
+}
+
+// A page may take long, and the credential may end meanwhile. The requests are two pages, a comparison that finds a change,
+// and the first page again.
+func TestListTools_RechecksBeforeEachFurtherRequest(t *testing.T) {
+	for allowed := 1; allowed <= 3; allowed++ {
+		p := newPeer(t, modern)
+		p.handle("tools/list", byOffset(func(n int) string { return fmt.Sprintf("a%d b c", n) }))
+		s := connect(t, p, func(o *mcpwire.Options) {
+			o.Recheck = func(context.Context, *messages.CallTool) error {
+				if len(p.seen("tools/list")) < allowed {
+					return nil
+				}
+				return messages.ErrStaleKey
+			}
+		})
+		_, err := s.ListTools(t.Context(), "", "")
+		if sent := len(p.seen("tools/list")); sent != allowed {
+			t.Errorf("the credential ended after %d requests, but %d were sent: %v", allowed, sent, err)
 		}
 	}
 }
