@@ -2,6 +2,7 @@ package interop_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -11,6 +12,9 @@ import (
 func testToolChange(t *testing.T, h *fixture) {
 	c := h.start(acme, h.agent(nil))
 	awaitStream(t, h)
+	if ttl := h.connection().CatalogueTTL; ttl < time.Hour {
+		t.Fatalf("the list expires after %s, so its listings cannot be counted; give the peer a longer TTL", ttl)
+	}
 	known := len(c.offered)
 	h.sync()
 	lists := len(h.seen("tools/list"))

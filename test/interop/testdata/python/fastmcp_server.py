@@ -21,7 +21,8 @@ if transport == "oauth":
         revocation_options=RevocationOptions(enabled=True),
         required_scopes=["read"],
     )
-server = FastMCP("fastmcp", instructions=tools.INSTRUCTIONS, auth=provider)
+# The default TTL is 0, so a list would be fetched every second, and a test could not count the listings.
+server = FastMCP("fastmcp", instructions=tools.INSTRUCTIONS, auth=provider, cache_ttl=3600)
 
 
 async def change(command: str, name: str) -> None:

@@ -3,6 +3,7 @@
 import sys
 from typing import Annotated
 
+from mcp.server.caching import CacheHint
 from mcp.server.mcpserver import Context, Elicit, Image, MCPServer, Resolve
 from mcp.server.mcpserver.exceptions import ToolError
 from mcp.server.subscriptions import InMemorySubscriptionBus, ToolsListChanged
@@ -12,7 +13,14 @@ import tools
 
 toolset, transport = sys.argv[1:]
 bus = InMemorySubscriptionBus()
-server = MCPServer("sdk2", instructions=tools.INSTRUCTIONS, subscriptions=bus, log_level="WARNING")
+server = MCPServer(
+    "sdk2",
+    instructions=tools.INSTRUCTIONS,
+    subscriptions=bus,
+    log_level="WARNING",
+    # The default TTL is 0, so a list would be fetched every second, and a test could not count the listings.
+    cache_hints={"tools/list": CacheHint(ttl_ms=3_600_000)},
+)
 
 
 async def change(command: str, name: str) -> None:
