@@ -8,8 +8,9 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/runs/restore"
-	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -17,8 +18,9 @@ func TestEncryptedStore_DamagedScheduleFailsOnlyItself(t *testing.T) {
 	eachLocation(t, func(t *testing.T, l *location) {
 		ctx := t.Context()
 		s := l.open(contentKey)
-		runtime := harness.Start(t, psych.Options{Store: s, Model: psych.UseModel(harness.ScriptFollower{})})
-		specs := map[string]spec.Version{"agent": harness.Agent(t, nil)}
+		runtime := must(psych.New(psych.Options{Store: s, Model: psych.OpenAI(mcptest.NewModel(t).URL(), nil)}))
+		defer runtime.Close(ctx)
+		specs := map[string]spec.Version{"agent": must(spec.New(spec.Spec{Name: "agent", Model: spec.Model{Model: "m"}}))}
 		runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return specs }})
 		schedules := runtime.Schedules(ann)
 		settings := journal.ScheduleSettings{Spec: "agent", Input: "go", At: time.Now().Add(24 * time.Hour)}
@@ -43,7 +45,13 @@ func TestEncryptedStore_DamagedScheduleFailsOnlyItself(t *testing.T) {
 
 		// A serving process postpones the schedule, so that it does not displace others that are due. Its content stays as it is.
 		go runtime.Serve(ctx)
-		harness.Eventually(t, "the schedule is postponed", func() bool { return must(s.Schedule(ctx, damaged)).DueAt.After(time.UnixMilli(1)) })
+		deadline := time.Now().Add(testenv.HangTimeout)
+		for !must(s.Schedule(ctx, damaged)).DueAt.After(time.UnixMilli(1)) {
+			if time.Now().After(deadline) {
+				t.Fatal("the schedule has not been postponed")
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
 		expect(t, "the distinct bodies", len(l.values(`SELECT DISTINCT body FROM schedules`)), 1)
 
 		check(schedules.Delete(ctx, damaged))
