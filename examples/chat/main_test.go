@@ -64,7 +64,7 @@ func startAPI(t *testing.T, origin string, port model.Port) *httptest.Server {
 	return server
 }
 
-func TestChatPage_StreamsReconnectsAndApproves(t *testing.T) {
+func TestChatPage_StreamsReconnectsAndApprovesInBrowser(t *testing.T) {
 	tab := browser.Start(t).Open(t, browser.Look{})
 	site := httptest.NewServer(http.FileServerFS(page))
 	defer site.Close()

@@ -75,7 +75,7 @@ func buildExample(t *testing.T) string {
 	return page
 }
 
-func TestUseChat_ApprovesStopsReloadsAndReconnects(t *testing.T) {
+func TestUseChat_ApprovesStopsReloadsAndReconnectsInBrowser(t *testing.T) {
 	tab := browser.Start(t).Open(t, browser.Look{})
 	site := httptest.NewServer(http.FileServer(http.Dir(buildExample(t))))
 	defer site.Close()
@@ -164,7 +164,7 @@ func TestUseChat_ApprovesStopsReloadsAndReconnects(t *testing.T) {
 }
 
 // The page has another origin than the API.
-func TestTypeScriptClient_WorksInABrowser(t *testing.T) {
+func TestTypeScriptClient_WorksInBrowser(t *testing.T) {
 	tab, site := browser.Start(t).Open(t, browser.Look{}), t.TempDir()
 	run(t, "", testenv.Path("clients", "check"), "--tools")
 	run(t, "", testenv.Path("tools", "js", "node_modules", ".bin", "esbuild"), testenv.Path("clients", "typescript", "src", "index.ts"),
