@@ -84,7 +84,10 @@ func place(schema []byte, names []string) *placement {
 		result.spellings[foldName(name)] = name
 		// A top-level argument may have a dot in its own name, as "owner.id" does. Its last part is then no name.
 		isTopLevel := len(result.paths[name]) == 1 && len(result.paths[name][0]) == 1
-		if !isTopLevel {
+		switch {
+		case result.paths[name] == nil:
+			result.spellings[foldName(specificName(name))] = name
+		case !isTopLevel:
 			result.spellings[foldName(lastName(name))] = name
 		}
 	}
@@ -114,6 +117,20 @@ func pathsOf(name string) [][]string {
 
 // lastName returns "customer_id" for "params.customer_id".
 func lastName(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
+
+// genericNames are the folded names that say nothing without their object.
+var genericNames = []string{"id", "uuid", "key", "name", "slug", "code", "number"}
+
+// specificName is like [lastName], but returns "owner.id" for "params.owner.id". If a tool has no owner, its argument id
+// identifies something else, as it would if owner_id were bound.
+func specificName(name string) string {
+	last := lastName(name)
+	object, isNested := strings.CutSuffix(name, "."+last)
+	if isNested && slices.Contains(genericNames, foldName(last)) {
+		return lastName(object) + "." + last
+	}
+	return last
+}
 
 // declares reports whether every object that a schema permits has a property at a path. One that only some alternatives
 // have does not count, because the model could choose another. known holds the results for the references so far.

@@ -47,6 +47,10 @@ func TestBind_WithholdsToolWithAnotherWayToTheArgument(t *testing.T) {
 		{"customer_id", `{"allOf":[{"anyOf":[{},{"properties":{"customer_id":{}}}]}]}`, "only some alternatives"},
 		{"customer_id", pydanticSchema, "set params.customer_id"},
 		{"params.customer_id", `{"properties":{"customer_id":{}}}`, "set customer_id"},
+		{"params.account", `{"properties":{"account":{}}}`, "set account"},
+		{"params.customer.id", `{"properties":{"customer_id":{}}}`, "set customer_id"},
+		{"params.customer.id", `{"properties":{"customer":{"properties":{"id":{}}}}}`, "set customer.id"},
+		{"params.id", `{"properties":{"params":{"properties":{"id":{}}},"id":{}}}`, "set id"},
 		{"params.customer_id", strings.Replace(pydanticSchema, `"params":`, `"other":{"$ref":"#/$defs/Order"},"params":`, 1), "set other.customer_id"},
 		{"params.customer_id", strings.Replace(pydanticSchema, `"params":`, `"Params":{},"params":`, 1), "set Params"},
 		{"customer_id", `{"anyOf":[` + strings.Repeat("{},", 50_000) + `{}]}`, "too large"},
@@ -84,6 +88,10 @@ func TestBind_SetsTheArgumentWhereTheSchemaHasIt(t *testing.T) {
 		{"customer_id", `{"properties":{"customer_id":{}},"if":{"properties":{"customer_id":{"const":1}}}}`, `{}`, flat},
 		{"customer_id", `{"properties":{"customer_id":{},"a":{"$ref":"#/$defs/Missing"},"b":{"$ref":"#/properties/customer_id"}}}`, `{}`, flat},
 		{"title", `{"properties":{"a":{"title":"A"}}}`, `{"a":{"title":1}}`, `{"a":{"title":1}}`},
+		{"owner.id", `{"properties":{"id":{}}}`, `{"id":1}`, `{"id":1}`},
+		{"owner.id", `{"properties":{"rows":{"items":{"properties":{"id":{}}}}}}`, `{"rows":[{"id":1}]}`, `{"rows":[{"id":1}]}`},
+		{"owner.id", `{}`, `{"id":1,"owner_id":2}`, `{"id":1}`},
+		{"account.Name", `{"properties":{"name":{}}}`, `{"name":"n"}`, `{"name":"n"}`},
 	} {
 		got, err := bindNames(t, strings.Fields(test.names)...).Apply(harness.Acme, listTool, []byte(test.schema), []byte(test.arguments))
 		if string(got) != test.want {
