@@ -384,6 +384,7 @@ func TestEval_ReplaysAPutOffApproval(t *testing.T) {
 		"alone":                harness.Steps(refundOf(1)),
 		"requested again":      harness.Steps(refundOf(1), refundOf(1)),
 		"after a read":         harness.Script([]string{"shop__find {}", refundOf(1)}),
+		"after a gated read":   harness.Script([]string{refundOf(9), `shop__find {"private":true}`, refundOf(1)}),
 		"after an allowed one": harness.Script([]string{refundOf(9), refundOf(1)}),
 		"beside another":       harness.Script([]string{refundOf(1), refundOf(2)}),
 		"in a sub-agent":       harness.Steps(fmt.Sprintf(`helper {"task":%q}`, harness.Steps(refundOf(1)))),
@@ -393,7 +394,8 @@ func TestEval_ReplaysAPutOffApproval(t *testing.T) {
 				s := newTill(t, false)
 				store := harness.NewStore(t)
 				small := approval.Rule{Name: "small", Tools: []string{"shop__refund"}, When: "args.amount < 9", Then: journal.VerdictAsk}
-				n := s.startExact(psych.Options{Store: store}, small)
+				private := approval.Rule{Name: "private", Tools: []string{"shop__find"}, When: "has(args.private)", Then: journal.VerdictAsk}
+				n := s.startExact(psych.Options{Store: store}, small, private)
 				id := n.run(s.version, input)
 				s.steer(n, id, "Wait")
 				for first := true; len(entries[journal.RunFinished](n, id)) == 0; first = false {
@@ -409,7 +411,7 @@ func TestEval_ReplaysAPutOffApproval(t *testing.T) {
 				}
 
 				text := export(t, store, id)
-				rules := approval.Rules{Selectors: []string{}, Custom: []approval.Rule{small}}
+				rules := approval.Rules{Selectors: []string{}, Custom: []approval.Rule{small, private}}
 				options := psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), MCP: &psych.MCP{}, Approvals: rules}
 				cases := load(t, strings.Replace(text, "expect:\n", fmt.Sprintf("expect:\n  - size(writes) == %v\n", len(s.refunds)), 1))
 				if report := (eval.Suite{Config: bridge.Config(options), Version: s.version}).Run(t.Context(), cases); report.Count(eval.Passed) != 1 {
