@@ -41,6 +41,10 @@ func TestOutbox_DoesNotTakeARejectedRepeatForAnUnsentMessage(t *testing.T) {
 	}
 }
 
+func TestOutbox_DeliversAReturnedMessageOnceBesideOtherText(t *testing.T) {
+	playOutbox(t, "resendWithLaterText")
+}
+
 func TestOutbox_AsksBeforeItSendsAnOldMessage(t *testing.T) {
 	playOutbox(t, "waitTooLong")
 }

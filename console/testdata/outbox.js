@@ -136,6 +136,33 @@ export async function rejectRepeat(page) {
 }
 
 /** @type {Scenario} */
+export async function resendWithLaterText(page) {
+  await openChat(page, "ann", "support", "hello");
+  await seeIdle(page);
+  const repeat = await loseAndHoldRepeat(page);
+  await type(page, "refund it", "thanks");
+  await refuse(await repeat(), 403);
+  await page.getByRole("alert").getByText("may have arrived").waitFor();
+  assert.equal(await messageBox(page).inputValue(), "refund it\nthanks");
+  await type(page, "");
+  await seeLastReceived(page, ["hello", "refund it", "thanks"]);
+
+  // Two messages lose their responses, and the user cancels each. The one that returns last comes first in the composer.
+  for (const input of ["one", "two"]) await page.route(sends, (route) => (route.request().postDataJSON().input === input ? loseResponse(route) : route.fallback()));
+  await type(page, "one", "two");
+  for (const input of ["one", "two"]) {
+    const card = sending(page).filter({ hasText: new RegExp("^" + input) });
+    await card.getByText("Trying again").waitFor();
+    await card.getByRole("button", { name: "Cancel sending" }).click();
+  }
+  assert.equal(await messageBox(page).inputValue(), "two\none");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await messageBox(page).fill("first\ntwo\none\none more"); // the last line only starts like a returned message
+  await type(page, "");
+  await seeLastReceived(page, ["hello", "refund it", "thanks", "one", "two", "first", "one more"]);
+}
+
+/** @type {Scenario} */
 export async function rejectRepeatElsewhere(page) {
   await openChat(page, "ann", "support", "hello");
   const repeat = await loseAndHoldRepeat(page);
@@ -188,7 +215,8 @@ export async function expireDuringRepeatedUpload(page) {
   await signIn(page, "ann");
   await page.locator(".notification").getByText("may have arrived").waitFor();
   await page.getByRole("button", { name: "Remove receipt.txt" }).waitFor();
-  await type(page, "", "thanks");
+  await messageBox(page).fill("read this\nthanks"); // the file stays with its message
+  await type(page, "");
   await seeLastReceived(page, ["hello", "read this", "thanks"]);
 }
 

@@ -9,6 +9,7 @@ import { errorBox, icon } from "../ui/layout.js";
 import { plain, text } from "../ui/text.js";
 import { checkLimits } from "./files.js";
 import { SendingMessages } from "./sending.js";
+import { inputOf, isBlank } from "./separate.js";
 
 /** @import { Typed } from "../unsaved.js" */
 /** @import { Message } from "./delivery.js" */
@@ -89,13 +90,13 @@ export function Composer({ send, stop, isStopping, hasModes, focusKey, unsent, c
     attach(event.clipboardData.files);
   }
 
-  const isEmpty = () => !unsent.text.trim() && unsent.files.length === 0;
+  const isEmpty = () => isBlank(unsent);
   /** @param {string} [mode] */
   function submit(mode) {
     box.current?.focus();
     if (isEmpty()) return;
     const typed = { text: unsent.text, files: unsent.files };
-    const input = typed.text.trim() ? typed.text : "See the attachments.";
+    const input = inputOf(typed);
     clearResult();
     try {
       checkLimits(input, typed.files);

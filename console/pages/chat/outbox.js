@@ -12,6 +12,7 @@ import { outboxKey, storeOrRemove, unsentAt, unsentIn, uploads, willReturn } fro
 import { expectNews } from "./announcer.js";
 import { deliver, explain, isRetryable, preferWorkingRun } from "./delivery.js";
 import { encode } from "./files.js";
+import { inputOf, separate } from "./separate.js";
 import { storeTitle } from "./title.js";
 
 /** @import { Typed, Unsent } from "../unsaved.js" */
@@ -56,7 +57,7 @@ let entries = [];
 /** @type {Caller | undefined} The user whose messages these are. */
 let owner;
 
-/** @type {WeakMap<Unsent, Entry>} The last message that has returned to each composer although it may have arrived. */
+/** @type {WeakMap<Unsent, Entry[]>} The messages that have returned to each composer although they may have arrived. */
 const doubtful = new WeakMap();
 
 /** The outbox's key of a user whose upload has returned to its composer although it may have arrived, and who has not been told. */
@@ -109,12 +110,10 @@ function update() {
   }
 }
 
-/** @param {Submission} submission */
-export function enqueue(submission) {
-  if (messagesAt(submission.place).length >= maxMessages) throw new Error(`${maxMessages} messages are still being sent. Wait for them, or cancel some.`);
+/** @param {Submission} submission @returns {Entry} */
+function newEntry(submission) {
   const files = submission.typed?.files ?? submission.message.attachments ?? [];
-  /** @type {Entry} */
-  const entry = {
+  return {
     ...submission,
     key: newIdempotencyKey(),
     timeZone: browserZone(),
@@ -124,13 +123,38 @@ export function enqueue(submission) {
     fraction: 0,
     movedAt: Date.now(),
   };
-  // The user has followed the advice to send a withdrawn message again. If it did arrive, its key prevents a second copy.
-  const earlier = doubtful.get(entry.place);
-  if (earlier && !isExpired(earlier) && contentOf(earlier) === contentOf(entry)) {
-    Object.assign(entry, { key: earlier.key, target: earlier.target, timeZone: earlier.timeZone, mayHaveArrived: earlier.mayHaveArrived });
+}
+
+/**
+ * Returns the messages of a submission. There are several if the composer has a returned message beside other text or files.
+ * @param {Submission} submission @param {Entry[]} returned @returns {Submission[]}
+ */
+function messagesOf(submission, returned) {
+  if (!submission.typed) return [submission];
+  const draft = JSON.stringify(submission.target.draft);
+  const repeatable = returned.filter((entry) => entry.typed && entry.mayHaveArrived && JSON.stringify(entry.target.draft) === draft);
+  const pieces = separate(submission.typed, repeatable);
+  return pieces.map(({ typed, repeats }) => {
+    // The mode that the user has just chosen is for the new text, if there is any.
+    const { mode } = repeats && pieces.length > 1 ? repeats.message : submission.message;
+    return { ...submission, typed, message: { input: inputOf(typed), mode } };
+  });
+}
+
+/** @param {Submission} submission */
+export function enqueue(submission) {
+  const { place } = submission;
+  if (messagesAt(place).length >= maxMessages) throw new Error(`${maxMessages} messages are still being sent. Wait for them, or cancel some.`);
+  let returned = (doubtful.get(place) ?? []).filter((entry) => !isExpired(entry));
+  for (const entry of messagesOf(submission, returned).map(newEntry)) {
+    // The user has followed the advice to send a withdrawn message again. If it did arrive, its key prevents a second copy.
+    const earlier = returned.find((other) => contentOf(other) === contentOf(entry));
+    if (earlier) Object.assign(entry, { key: earlier.key, target: earlier.target, timeZone: earlier.timeZone, mayHaveArrived: earlier.mayHaveArrived });
+    returned = returned.filter((other) => other !== earlier);
+    entries.push(entry);
   }
-  doubtful.delete(entry.place);
-  entries.push(entry);
+  // The message of a button or an editor leaves the returned messages in the composer.
+  doubtful.set(place, submission.typed ? [] : returned.filter((entry) => entry.typed));
   update();
 }
 
@@ -243,7 +267,9 @@ function takeBack(some, reason) {
   for (const entry of some.toReversed()) {
     entry.sender?.abort();
     const mayHaveArrived = mayHaveLeft(entry);
-    if (mayHaveArrived || entry.isPosting) doubtful.set(entry.place, { ...entry, mayHaveArrived, queuedAt: Date.now() });
+    if (mayHaveArrived || entry.isPosting) {
+      doubtful.set(entry.place, [{ ...entry, mayHaveArrived, queuedAt: Date.now() }, ...doubtful.get(entry.place) ?? []]);
+    }
     if (entry.typed) entry.place.prepend(entry.typed);
     entry.outcome?.reject(new Error(reason));
   }
