@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -54,11 +55,16 @@ func callOnce(name string) model.Response {
 func TestRegenerate_ListsTheWritesOfEveryVersion(t *testing.T) {
 	b := newBank(t)
 	var hasWritten atomic.Bool
-	b.respond.Store(new(func(model.Request) (model.Response, error) {
+	b.respond.Store(new(func(request model.Request) (model.Response, error) {
+		if request.Messages[len(request.Messages)-1].CallID != "" {
+			return model.Response{}, nil // the report beside the call then becomes the Run's text
+		}
 		if hasWritten.Swap(true) {
 			return model.Response{Text: "It is noted."}, nil
 		}
-		return callOnce("bank__note"), nil
+		response := callOnce("bank__note")
+		response.Text = "Here is my report." + strings.Repeat(" It is long.", 50)
+		return response, nil
 	}))
 	b.play("ordinary.js", "regenerateTwice")
 }

@@ -28,6 +28,15 @@ func TestSchedules_CreatePauseAndEdit(t *testing.T) {
 		await page.getByRole("textbox", { name: "Cron" }).fill("0 8 2 1 *");
 		await page.getByRole("button", { name: "Save" }).click();
 		await page.getByText("0 8 2 1 *").waitFor();
+
+		// A schedule that cannot be decrypted is listed with neither a cron expression nor a time.
+		const list = await page.request.get(new URL("/v1/schedules", page.url()).href, { headers: { Authorization: "Bearer ann" } });
+		const [schedule] = (await list.json()).schedules;
+		const damaged = { ...schedule, cron: undefined, next: [], paused_reason: "[damaged]" };
+		await page.route(/\/v1\/schedules(\?|$)/, (route) => route.fulfill({ json: { schedules: [damaged] } }));
+		await page.reload();
+		const row = await page.getByRole("row").filter({ hasText: "[damaged]" }).innerText();
+		if (row.includes("Invalid Date")) throw new Error("the damaged schedule has a time: " + row);
 	`, nil, nil)
 	checkAccessible(t, page)
 	got, _, err := s.runtime.Schedules(ann.Scope).List(t.Context(), ann.Scope, admin.Page{})

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { openChat, openNewChat, received, seeCalls, seeIdle, signIn } from "./chatting.js";
 import { geometryProblems } from "./geometry.js";
-import { capture, eventually, follow, press, say, see, submit, visit } from "./helpers.js";
+import { capture, eventually, follow, press, say, see, seeFinished, submit, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -47,6 +47,12 @@ export async function readOutcome(page) {
 /** @type {Scenario} */
 export async function regenerateTwice(page) {
   await openChat(page, "cho", "bank", "Note this");
+  await seeIdle(page);
+  await follow(page, "Trace");
+  await seeFinished(page);
+  await page.getByText("live", { exact: true }).waitFor({ state: "detached" }); // the page has the last record
+  assert.equal(await page.locator(".message").getByText("Here is my report.").count(), 1, "the Run's text must not repeat its step");
+  await follow(page, "Continue in Chat");
   await press(page, "Regenerate");
   await press(page, "Answer again");
   await see(page, "2 of 2");
