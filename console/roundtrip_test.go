@@ -94,6 +94,12 @@ func editorText(t *testing.T, page *drive.Page, member string, document []byte) 
 
 func TestEditors_TextOfAnyDocumentIsReadBackUnchanged(t *testing.T) {
 	page := newFixture(t).signIn("ada", drive.Look{})
+	// A prompt from a program's source often starts or ends with white space. As one quoted line, it would be hard to edit.
+	for _, prompt := range []string{`\nGreet.\nHelp.\n`, `  Greet.\nHelp.`, `Greet.\nHelp. \n`, `Greet.\nHelp.\n\n`} {
+		if text := editorText(t, page, "definition", []byte(`{"instructions":"`+prompt+`"}`)); !strings.Contains(text, "Greet.\n  Help.") {
+			t.Errorf("the prompt %s is shown as\n%s\nwant a block", prompt, text)
+		}
+	}
 	rapid.Check(t, func(r *rapid.T) {
 		written := drawSpec(r)
 		written.Name = "desk"

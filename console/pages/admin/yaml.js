@@ -21,13 +21,18 @@ function inline(text) {
 }
 
 /**
- * Writes text of several lines as a block, unless it starts or ends with white space that a block would not keep.
- * @param {string} text @param {string} indent
+ * Writes text of several lines as a block. Its header keeps the white space at both ends, which a prompt often has.
+ * @param {string} text @param {string} indent It is two spaces deeper than the text's parent.
  */
 function string(text, indent) {
   const body = text.replace(/\n$/, "");
-  if (!text.includes("\n") || !body || body.trim() !== body || !isPrintable(body.replace(/[\n\t]/g, ""))) return inline(text);
-  return [body === text ? "|-" : "|", ...body.split("\n").map((line) => line && indent + line)].join("\n");
+  if (!text.includes("\n") || !body.trim() || !isPrintable(body.replace(/[\n\t]/g, ""))) return inline(text);
+  const indentation = /^\s/.test(body) ? "2" : "";
+  const finalBreaks = body.endsWith("\n") ? "+" : "";
+  // The runtime's parser drops the spaces at the very end of a block, and rejects "|2+" at the end of a document.
+  if (text.endsWith(" ") || (indentation && finalBreaks)) return inline(text);
+  const header = "|" + indentation + (body === text ? "-" : finalBreaks);
+  return [header, ...body.split("\n").map((line) => line && indent + line)].join("\n");
 }
 
 /**
