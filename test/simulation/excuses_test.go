@@ -201,6 +201,17 @@ var excuses = map[invariant][]excuse{
 			canFail := f.server.hasAny(slowServer, hangingServer, lostResponse) || slices.ContainsFunc(f.server.rejectionsSince(f.user, time.Time{}), isListing)
 			return canFail && f.list.GetTtlMs() == 5000
 		}},
+		// Even a fast server can change its list during all three fetches.
+		{"list keeps changing", func(f finding) bool {
+			fetchedAt := time.UnixMilli(f.list.GetFetchedUnixMs())
+			changes := 0
+			for _, at := range f.server.changedAt {
+				if at.Sub(fetchedAt).Abs() < 500*time.Millisecond {
+					changes++
+				}
+			}
+			return changes >= 3 && f.list.GetTtlMs() == 5000
+		}},
 	},
 	enabledToolsMissing: {
 		// The list is no longer held after a tool's calls once three of them have seemed to change nothing.

@@ -22,6 +22,8 @@ type oddLists struct {
 	// shiftedAt is when the list last changed between two pages, and retiredAt when each user last called toolRetired.
 	shiftedAt time.Time
 	retiredAt map[*user]time.Time
+	// changedAt has the time of each change of the list.
+	changedAt []time.Time
 }
 
 func newOddLists(w *world) oddLists {

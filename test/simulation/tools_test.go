@@ -145,5 +145,6 @@ func (s *server) callTool(x *exchange) object {
 
 func (s *server) changeTools() {
 	s.version++
+	s.changedAt = append(s.changedAt, time.Now())
 	s.log("%s: the tools change to v%d", s, s.version)
 }
