@@ -72,7 +72,7 @@ export async function writeInstead(page, given) {
   await see(page, "skipped");
   await capture(page, given, "never-mind");
   assert.equal(await page.locator(".exchange").count(), 1); // the message has steered the Run
-  assert.equal(await page.getByText("Connect crm?").count(), 0);
+  await page.getByText("Connect crm?").waitFor({ state: "detached" });
 }
 
 /** @type {Scenario} */

@@ -245,7 +245,7 @@ export async function stopWithMessageInOutbox(page) {
   await sending(page).getByText("Trying again").waitFor();
   await press(page, "Stop");
   await seeIdle(page);
-  assert.equal(await sending(page).count(), 0);
+  await sending(page).first().waitFor({ state: "detached" });
   assert.equal(await messageBox(page).inputValue(), "and refund it");
 }
 

@@ -75,7 +75,7 @@ export async function endSeriesOnBothPages(page, given) {
   await capture(page, given, "series-run");
   await press(page, "End");
   await seeStep(page, "Series ended", "because the user or an approver ended it");
-  assert.equal(await page.getByText("has approved up to").count(), 0);
+  await page.getByText("has approved up to").first().waitFor({ state: "detached" });
 }
 
 /**
