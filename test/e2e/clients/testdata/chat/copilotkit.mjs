@@ -14,7 +14,9 @@ const { CopilotRuntime } = await import("@copilotkit/runtime/v2");
 const { createCopilotNodeListener } = await import("@copilotkit/runtime/v2/node");
 
 const agents = Object.fromEntries(["support", "plain"].map((spec) => [spec, new HttpAgent({ url: `${first}/v1/specs/${spec}/ag-ui` })]));
-const server = createServer(createCopilotNodeListener({ runtime: new CopilotRuntime({ agents }), basePath: "/api/copilotkit" }));
+const listener = createCopilotNodeListener({ runtime: new CopilotRuntime({ agents }), basePath: "/api/copilotkit" });
+// After a stall of this process, the timer of an idle connection would fire before its new request is read, and reset it.
+const server = createServer({ keepAliveTimeout: 0 }, listener);
 await once(server.listen(0, "127.0.0.1"), "listening");
 // The core connects only in a browser.
 globalThis.window = { location: new URL(`http://127.0.0.1:${server.address().port}/`) };
