@@ -36,12 +36,12 @@ func TestPostgres_BusyPoolIsReadyUnlessStalled(t *testing.T) {
 		return runtime.ChecksWithoutModel(harness.Timeout(t, timeout))[1].Why
 	}
 
-	// Three connections need over 15 seconds for these reads.
+	// Three connections need over 80 seconds for these reads.
 	reading, stop := context.WithCancel(t.Context())
 	var started, readers sync.WaitGroup
 	defer readers.Wait()
 	defer stop()
-	for range 1000 {
+	for range 5000 {
 		started.Add(1)
 		readers.Go(func() {
 			started.Done()
@@ -49,7 +49,7 @@ func TestPostgres_BusyPoolIsReadyUnlessStalled(t *testing.T) {
 		})
 	}
 	started.Wait()
-	if why := storeError(5 * time.Second); why != "" {
+	if why := storeError(40 * time.Second); why != "" {
 		t.Errorf("with a busy pool, the check failed: %s", why)
 	}
 
