@@ -23,12 +23,23 @@ func (s *site) mountDisk() string {
 	return fmt.Sprintf("nsenter -t %d -U -m -w --preserve-credentials ", holder.Process.Pid)
 }
 
+// fillDisk takes the free space of that disk. A write in the background may have borrowed the reserve at that moment, so the
+// filler stops short of the half that is meant for deletions.
+func (s *site) fillDisk(inside string) {
+	const diskKiB, halfReserveKiB = 16 << 10, 1 << 10
+	var usedKiB int
+	_, err := fmt.Sscan(s.shell(inside+"du -sk --exclude=psych.db-reserve disk 2>/dev/null || true"), &usedKiB)
+	check(s.t, err)
+	size := max(diskKiB-halfReserveKiB-usedKiB, 0) << 10
+	s.shell(inside + fmt.Sprintf(`sh -c 'head -c %v /dev/zero >>disk/filler 2>/dev/null || true'`, size))
+}
+
 func TestFullDisk_Returns503AndAllowsDeletion(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.configure("sqlite:disk/psych.db", "sqlite:disk/tokens.db", "")
 	inside := s.mountDisk()
-	fill := func() { s.shell(inside + `sh -c '! cat /dev/zero >>disk/filler 2>/dev/null'`) }
+	fill := func() { s.fillDisk(inside) }
 	serve := func() *lifecycleNode {
 		n := &lifecycleNode{site: s, host: newHost()}
 		n.process = s.command("HOST=" + n.host + " exec " + inside + "runtime serve --config runtime.yaml")
