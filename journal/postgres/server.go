@@ -42,7 +42,7 @@ func (w *writer) isForOtherServer(pending *groupcommit.Append) bool {
 	return pending.Server != 0 && pending.Server != w.server
 }
 
-// isOtherServer reports whether addRecords has failed because it ran on another server.
+// isOtherServer reports whether addRecords or findSeqs has failed because it ran on another server.
 func isOtherServer(err error) bool {
 	const divisionByZero = "22012"
 	response, ok := errors.AsType[*pgconn.PgError](err)
