@@ -50,6 +50,7 @@ func TestAppend_LostRecordsAreAChangeOfServerAndNoConflict(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// A store's first append always queries the server's ID, so that append must come before the failover.
 	for id, store := range stores {
 		add(store, "before "+id, 0, started("p"))
 	}
