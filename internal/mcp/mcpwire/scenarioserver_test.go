@@ -40,10 +40,21 @@ func newScenarioServer(t *testing.T, s *scenario) *scenarioServer {
 		scenario: s, conns: make(chan net.Conn), ended: make(chan struct{}),
 		received: make(map[string][]receivedRequest), called: make(map[string]string), lines: make(map[string]chan string),
 	}
-	server := &http.Server{Handler: st}
-	done := make(chan struct{})
-	go func() { defer close(done); _ = server.Serve(st) }()
-	t.Cleanup(func() { _ = server.Close(); <-done })
+	// If a request's body is incomplete, net/http sleeps before it ends the connection's goroutine, and Close does not
+	// wait for that. A bubble's time stops when its test ends, so the cleanup has to wait for every connection.
+	var serving sync.WaitGroup
+	server := &http.Server{Handler: st, ConnState: func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			serving.Add(1)
+		} else if state == http.StateClosed {
+			serving.Done()
+		}
+	}}
+	serving.Go(func() { _ = server.Serve(st) })
+	t.Cleanup(func() {
+		_ = server.Close()
+		serving.Wait()
+	})
 	return st
 }
 
