@@ -35,8 +35,10 @@ type WatchRun struct {
 	ProgressIndex int64                  `protobuf:"varint,6,opt,name=progress_index,json=progressIndex,proto3" json:"progress_index,omitempty"`
 	// Absent if the sender is too old to know reasoning. It then gets none.
 	ReasoningBytes *int64 `protobuf:"varint,7,opt,name=reasoning_bytes,json=reasoningBytes,proto3,oneof" json:"reasoning_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set in a watch's first request if the sender has a slot for the Run, so the receiver need not try to claim it.
+	HasSlot       bool `protobuf:"varint,8,opt,name=has_slot,json=hasSlot,proto3" json:"has_slot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchRun) Reset() {
@@ -116,6 +118,13 @@ func (x *WatchRun) GetReasoningBytes() int64 {
 		return *x.ReasoningBytes
 	}
 	return 0
+}
+
+func (x *WatchRun) GetHasSlot() bool {
+	if x != nil {
+		return x.HasSlot
+	}
+	return false
 }
 
 // RunUpdate is the response to WatchRun. The receiver reads records from the store.
@@ -322,7 +331,7 @@ var File_events_proto protoreflect.FileDescriptor
 
 const file_events_proto_rawDesc = "" +
 	"\n" +
-	"\fevents.proto\x12\x11psych.messages.v1\"\xf8\x01\n" +
+	"\fevents.proto\x12\x11psych.messages.v1\"\x93\x02\n" +
 	"\bWatchRun\x12\x15\n" +
 	"\x06run_id\x18\x01 \x01(\tR\x05runId\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x03R\x03seq\x12\x18\n" +
@@ -331,7 +340,8 @@ const file_events_proto_rawDesc = "" +
 	"text_bytes\x18\x04 \x01(\x03R\ttextBytes\x12!\n" +
 	"\fprogress_seq\x18\x05 \x01(\x03R\vprogressSeq\x12%\n" +
 	"\x0eprogress_index\x18\x06 \x01(\x03R\rprogressIndex\x12,\n" +
-	"\x0freasoning_bytes\x18\a \x01(\x03H\x00R\x0ereasoningBytes\x88\x01\x01B\x12\n" +
+	"\x0freasoning_bytes\x18\a \x01(\x03H\x00R\x0ereasoningBytes\x88\x01\x01\x12\x19\n" +
+	"\bhas_slot\x18\b \x01(\bR\ahasSlotB\x12\n" +
 	"\x10_reasoning_bytes\"\xff\x01\n" +
 	"\tRunUpdate\x12\x15\n" +
 	"\x06run_id\x18\x01 \x01(\tR\x05runId\x12\x10\n" +

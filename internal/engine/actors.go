@@ -106,7 +106,7 @@ func (e *Engine) spawn() {
 	e.Scheduler = e.newScheduler()
 	e.Commits.Start(e.Scheduler)
 	if e.cluster != nil {
-		e.cluster.SpawnRelay(e.Hub, e.Scheduler.Poll, e.config.OnSupervision)
+		e.cluster.SpawnRelay(e.Hub, e.Scheduler, e.config.OnSupervision)
 	}
 }
 

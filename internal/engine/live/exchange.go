@@ -41,8 +41,8 @@ type peerWatch struct {
 }
 
 // request asks the nodes with the given addresses for the updates of a Run that this node does not have yet. It does
-// nothing if the Run has no watchers on this node.
-func (e *exchange) request(id string, peers ...string) {
+// nothing if the Run has no watchers on this node. hasSlot tells the other nodes that they need not try to claim the Run.
+func (e *exchange) request(id string, hasSlot bool, peers ...string) {
 	t := e.hub.find(id)
 	if t == nil || t.watchers.Load() == 0 {
 		return
@@ -50,14 +50,15 @@ func (e *exchange) request(id string, peers ...string) {
 	t.mu.Lock()
 	request := t.state.request(id)
 	t.mu.Unlock()
+	request.HasSlot = hasSlot
 	for _, peer := range peers {
 		e.send(peer, request)
 	}
 }
 
-// onRequest stores another node's request for the updates of a Run, and responds immediately if there are any. first is
-// true if that node was not watching the Run before.
-func (e *exchange) onRequest(peer string, request *messages.WatchRun) (first bool) {
+// onRequest stores another node's request for the updates of a Run, and responds immediately if there are any.
+// mayNeedOwner is true if that node has just started to watch the Run, and has no slot for it.
+func (e *exchange) onRequest(peer string, request *messages.WatchRun) (mayNeedOwner bool) {
 	key := watchKey{peer, request.GetRunId()}
 	watch, known := e.watches[key]
 	if !known {
@@ -72,7 +73,7 @@ func (e *exchange) onRequest(peer string, request *messages.WatchRun) (first boo
 	watch.request = request
 	watch.age = 0
 	e.respond(key)
-	return !known
+	return !known && !request.GetHasSlot()
 }
 
 // respond sends an update in response to the pending request of the watch with the given key. It sends only state that
@@ -98,7 +99,7 @@ func (e *exchange) respond(key watchKey) {
 func (e *exchange) onUpdate(peer string, update *messages.RunUpdate) {
 	if t := e.hub.find(update.GetRunId()); t != nil {
 		t.update(false, func(s *state) { s.merge(update) })
-		e.request(t.id, peer)
+		e.request(t.id, false, peer)
 	}
 }
 
@@ -106,7 +107,7 @@ func (e *exchange) onUpdate(peer string, update *messages.RunUpdate) {
 // watch of another node that has had no request for more than watchRounds calls of renew.
 func (e *exchange) renew(peers []string) {
 	for _, id := range e.hub.Watched() {
-		e.request(id, peers...)
+		e.request(id, false, peers...)
 	}
 	for key, watch := range e.watches {
 		watch.age++

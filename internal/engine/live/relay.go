@@ -20,7 +20,9 @@ type RelayDeps struct {
 	Hub *Hub
 	// Peers returns the addresses of the other nodes that have a relay.
 	Peers func() []string
-	// OnPeerWatch is called with a Run's ID when another node starts to request the updates of that Run from this node.
+	// QuerySlot tells report whether this node executes a Run or is claiming it.
+	QuerySlot func(id string, report func(hasSlot bool))
+	// OnPeerWatch is called with a Run's ID when another node starts to watch that Run, and has no slot for it.
 	OnPeerWatch func(id string)
 	Watch       supervise.Watch
 }
@@ -40,8 +42,11 @@ type relay struct {
 }
 
 type (
-	watchStarted struct{ id string }
-	renewalDue   struct{}
+	watchStarted struct {
+		id      string
+		hasSlot bool
+	}
+	renewalDue struct{}
 )
 
 // Receive implements [actor.Actor].
@@ -56,7 +61,7 @@ func (r *relay) Receive(ctx actor.Context) {
 			r.exchange.drop(key)
 		}
 	case watchStarted:
-		r.exchange.request(message.id, r.deps.Peers()...)
+		r.exchange.request(message.id, message.hasSlot, r.deps.Peers()...)
 	case watchKey:
 		r.exchange.respond(message)
 	case *messages.WatchRun:
@@ -84,7 +89,9 @@ func (r *relay) start(ctx actor.Context) {
 		send:    func(peer string, message any) { ctx.Request(actor.NewPID(peer, RelayName), message) },
 		wake:    func(key watchKey) { root.Send(self, key) },
 	}
-	announce := func(id string) { root.Send(self, watchStarted{id}) }
+	announce := func(id string) {
+		r.deps.QuerySlot(id, func(hasSlot bool) { root.Send(self, watchStarted{id, hasSlot}) })
+	}
 	r.deps.Hub.onWatch.Store(&announce)
 	r.renew()
 }

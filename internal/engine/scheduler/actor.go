@@ -105,6 +105,8 @@ func (s *Scheduler) perform(effect any) {
 	switch e := effect.(type) {
 	case reply:
 		e.to.respond(e.response)
+	case reportSlot:
+		e.report(e.hasSlot)
 	case execute:
 		s.execute(e)
 	case forward:

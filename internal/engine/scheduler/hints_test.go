@@ -125,3 +125,25 @@ func TestHint_OfAProgramsDecisionDelaysOnlyOtherProcesses(t *testing.T) {
 	wantEffects(t, "after it", m.send(tick{}), "announce elsewhere")
 	wantEffects(t, "before closing", m.send(decided("elsewhere"), drain{}), "announce elsewhere")
 }
+
+func TestMachine_ReportsTheSlotOfARunThatItClaims(t *testing.T) {
+	m := newHintedMachine(true)
+	expect := func(when string, want bool) {
+		t.Helper()
+		m.send(slotQuery{id: "elsewhere"})
+		if got := m.effects[0].(reportSlot).hasSlot; got != want {
+			t.Errorf("%s, hasSlot is %t", when, got)
+		}
+	}
+	hint := claimable("elsewhere", "acme")
+	m.send(hint)
+	expect("after leaving the Run to another node", false)
+	hint.Watched = true
+	m.send(hint)
+	expect("while claiming", true)
+	r := m.runs["elsewhere"]
+	m.execute(r, run.Drive{RunID: r.id})
+	expect("while executing", true)
+	m.park(r, m.now)
+	expect("while waiting", false)
+}

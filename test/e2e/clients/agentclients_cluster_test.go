@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
@@ -37,13 +38,17 @@ func (m *nodeModel) Generate(ctx context.Context, request model.Request, onText 
 }
 
 // serveWaitsOnNodes starts a cluster that has one node for each model.
-func serveWaitsOnNodes(t *testing.T, models ...model.Port) (nodes []waitFixture) {
+func serveWaitsOnNodes(t *testing.T, models ...model.Port) []waitFixture {
+	return serveWaitsOnStore(t, harness.NewStore(t), models...)
+}
+
+// serveWaitsOnStore is like serveWaitsOnNodes, with a store of the caller's.
+func serveWaitsOnStore(t *testing.T, store journal.Store, models ...model.Port) (nodes []waitFixture) {
 	version := harness.Agent(t, func(s *spec.Spec) {
 		s.Name = "waits"
 		s.AskUser = true
 		s.ClientTools = true
 	}, waitServers(t)[0])
-	store := harness.NewStore(t)
 	tokens := tokenmemory.New()
 	leases := memory.New()
 	authority := linktest.NewCA(t)
@@ -172,5 +177,51 @@ func TestCluster_RelaysTextToEveryNode(t *testing.T) {
 			}
 		}
 		equal(t, "live text", text, "Hello")
+	}
+}
+
+// pollCountingStore counts the listings of unowned Runs.
+type pollCountingStore struct {
+	journal.Store
+
+	polls atomic.Int64
+}
+
+func (s *pollCountingStore) Unwrap() journal.Store { return s.Store }
+
+func (s *pollCountingStore) Orphans(ctx context.Context, now time.Time, limit int, except ...string) ([]journal.Orphan, error) {
+	s.polls.Add(1)
+	return s.Store.Orphans(ctx, now, limit, except...)
+}
+
+// A poll that follows each watch would compete with the caller's node for a Run that has just got its decision.
+func TestCluster_DoesNotPollForARunThatItsWatcherExecutes(t *testing.T) {
+	t.Parallel()
+	const runs, regularInterval = 40, 500 * time.Millisecond
+	port := make(pausingModel)
+	defer close(port)
+	store := &pollCountingStore{Store: harness.NewStore(t)}
+	nodes := serveWaitsOnStore(t, store, port, port)
+	near := nodes[0].runtime
+	var ids []string
+	for range runs {
+		run, err := near.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "Hi")
+		check(t, err)
+		ids = append(ids, run.ID())
+	}
+
+	began := time.Now()
+	before := store.polls.Load()
+	for _, id := range ids {
+		// Each watch outlasts the time for which a scheduler combines the requests to poll.
+		for range near.Events(harness.Timeout(t, 25*time.Millisecond), id, 0) {
+			continue
+		}
+	}
+	polls := int(store.polls.Load() - before)
+	regular := len(nodes) * int(time.Since(began)/regularInterval+1)
+	// Half of the Runs hash to the other node. Starting to serve, and a renewal that overtakes a watch, add a few polls.
+	if polls > regular+runs/5 {
+		t.Errorf("the nodes polled %d times, of which at most %d were regular polls", polls, regular)
 	}
 }
