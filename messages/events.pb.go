@@ -23,8 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// WatchRun requests one RunUpdate, as soon as the receiver has news of a Run. Its other
-// fields are the sender's position. It replaces the sender's previous request for the Run.
+// WatchRun requests one RunUpdate, as soon as the receiver has news of a Run. Fields 2
+// to 7 are the sender's position. It replaces the sender's previous request for the Run.
 type WatchRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RunId         string                 `protobuf:"bytes,1,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`

@@ -41,7 +41,7 @@ type peerWatch struct {
 }
 
 // request asks the nodes with the given addresses for the updates of a Run that this node does not have yet. It does
-// nothing if the Run has no watchers on this node. hasSlot tells the other nodes that they need not try to claim the Run.
+// nothing if the Run has no watchers on this node. If hasSlot is set, the other nodes need not try to claim the Run.
 func (e *exchange) request(id string, hasSlot bool, peers ...string) {
 	t := e.hub.find(id)
 	if t == nil || t.watchers.Load() == 0 {

@@ -20,7 +20,7 @@ type RelayDeps struct {
 	Hub *Hub
 	// Peers returns the addresses of the other nodes that have a relay.
 	Peers func() []string
-	// QuerySlot tells report whether this node executes a Run or is claiming it.
+	// QuerySlot calls report with true if this node executes a Run or is claiming it, and otherwise with false.
 	QuerySlot func(id string, report func(hasSlot bool))
 	// OnPeerWatch is called with a Run's ID when another node starts to watch that Run, and has no slot for it.
 	OnPeerWatch func(id string)

@@ -195,33 +195,42 @@ func (s *pollCountingStore) Orphans(ctx context.Context, now time.Time, limit in
 }
 
 // A poll that follows each watch would compete with the caller's node for a Run that has just got its decision.
-func TestCluster_DoesNotPollForARunThatItsWatcherExecutes(t *testing.T) {
+func TestCluster_PollsOnlyForAWatcherThatDoesNotExecuteTheRun(t *testing.T) {
 	t.Parallel()
 	const runs, regularInterval = 40, 500 * time.Millisecond
 	port := make(pausingModel)
 	defer close(port)
 	store := &pollCountingStore{Store: harness.NewStore(t)}
 	nodes := serveWaitsOnStore(t, store, port, port)
-	near := nodes[0].runtime
-	var ids []string
-	for range runs {
-		run, err := near.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "Hi")
-		check(t, err)
-		ids = append(ids, run.ID())
+	version := harness.Agent(t, nil)
+	// extraPolls starts Runs on the first node, and watches each on the given one. It returns by how much the polls
+	// exceeded the highest possible number of regular ones.
+	extraPolls := func(watcher waitFixture) int {
+		var ids []string
+		for range runs {
+			run, err := nodes[0].runtime.Start(t.Context(), harness.Acme, version, "Hi")
+			check(t, err)
+			ids = append(ids, run.ID())
+		}
+		began := time.Now()
+		before := store.polls.Load()
+		for _, id := range ids {
+			for event, err := range watcher.runtime.Events(harness.Timeout(t, time.Minute), id, 0) {
+				check(t, err)
+				if event.Text != "" {
+					time.Sleep(15 * time.Millisecond) // a scheduler combines the requests to poll for 10 ms
+					break
+				}
+			}
+		}
+		polls := int(store.polls.Load() - before)
+		regular := len(nodes) * int(time.Since(began)/regularInterval+1)
+		return polls - regular
 	}
 
-	began := time.Now()
-	before := store.polls.Load()
-	for _, id := range ids {
-		// Each watch outlasts the time for which a scheduler combines the requests to poll.
-		for range near.Events(harness.Timeout(t, 25*time.Millisecond), id, 0) {
-			continue
-		}
+	// Half of the Runs hash to each node. Starting to serve, and a renewal that overtakes a watch, add a few polls.
+	if extra := extraPolls(nodes[0]); extra > runs/8 {
+		t.Errorf("watching Runs on the node that executes them caused %d polls", extra)
 	}
-	polls := int(store.polls.Load() - before)
-	regular := len(nodes) * int(time.Since(began)/regularInterval+1)
-	// Half of the Runs hash to the other node. Starting to serve, and a renewal that overtakes a watch, add a few polls.
-	if polls > regular+runs/5 {
-		t.Errorf("the nodes polled %d times, of which at most %d were regular polls", polls, regular)
-	}
+	harness.WaitUntil(t, "watching Runs on another node causes polls", func() bool { return extraPolls(nodes[1]) > 0 })
 }
