@@ -44,10 +44,12 @@ func newScenarioServer(t *testing.T, s *scenario) *scenarioServer {
 	// wait for that. A bubble's time stops when its test ends, so the cleanup has to wait for every connection.
 	var serving sync.WaitGroup
 	server := &http.Server{Handler: st, ConnState: func(_ net.Conn, state http.ConnState) {
-		if state == http.StateNew {
+		switch state {
+		case http.StateNew:
 			serving.Add(1)
-		} else if state == http.StateClosed {
+		case http.StateClosed:
 			serving.Done()
+		case http.StateActive, http.StateIdle, http.StateHijacked:
 		}
 	}}
 	serving.Go(func() { _ = server.Serve(st) })
