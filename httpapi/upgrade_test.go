@@ -56,7 +56,8 @@ func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
 		{object{"allow": object{"crm": []string{"*"}}}, ""},
 		{total("args.amounts.sum()"), ""},
 		{object{"describe": object{"bind": "unknown_args"}}, ""},
-		{object{"values": object{"account": "C-1"}}, "values"},
+		{object{"values": object{"account": "C-1"}}, ""},
+		{rule("when", "spec == 'support'"), ""},
 	}
 	for _, test := range tests {
 		expect(test.policy, test.unreadable)

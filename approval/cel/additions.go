@@ -14,7 +14,7 @@ func init() {
 }
 
 // additions lists the variables and functions that the previous release lacks. A function's name ends in "()".
-var additions = []string{"spec"}
+var additions []string
 
 // usedIn returns each use of one of the names in an expression.
 func usedIn(expression string, names []string) ([]string, error) {

@@ -8,7 +8,7 @@ import (
 
 // These are the names of the previous release. A new name belongs in additions until it has been released.
 const (
-	oldVariables = `args labels metadata scope.principal scope.tenant skills tool tool.class tool.kind tool.name tool.server unknown
+	oldVariables = `args labels metadata scope.principal scope.tenant skills spec tool tool.class tool.kind tool.name tool.server unknown
 		unknown_args`
 	oldFunctions = `!_ -_ _!=_ _%_ _&&_ _*_ _+_ _-_ _/_ _<=_ _<_ _==_ _>=_ _>_ _?._ _?_:_ _[?_] _[_] __not_strictly_false__ _in_ _||_ bool
 		bytes contains double duration dyn endsWith first getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getHours

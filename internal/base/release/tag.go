@@ -11,7 +11,7 @@ import (
 const Tag = "_v" + sourceVersion
 
 // Previous is the only older release whose processes may share a store with this one's.
-const Previous = "0.17.0"
+const Previous = "0.18.0"
 
 var tagPattern = regexp.MustCompile(`_v((\d+)\.(\d+)\.(\d+)(\+dev)?)`)
 

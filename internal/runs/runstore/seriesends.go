@@ -100,7 +100,7 @@ func (h *heldSeries) readNotes(ctx context.Context, notes journal.NoteStore, run
 		return err
 	}
 	endedAt, parseErr := time.Parse(time.RFC3339Nano, string(ended))
-	lacksTime := ended != nil && parseErr != nil // the previous release has written the note
+	lacksTime := ended != nil && parseErr != nil // 0.17.0 has written the note
 	if lacksTime {
 		endedAt = now
 	}

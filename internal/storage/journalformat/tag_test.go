@@ -32,7 +32,7 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 	excerpts := []model.Message{{Role: model.RoleTool, Text: large}}
 	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
 	for tag, entries := range map[string][]journal.Entry{
-		"@17": {
+		"@18": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
 			withSpec(`{"mcp_servers":[{"name":"conversation","session":"shared"},{"session":"run"}]}`),
 			journal.RunStarted{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.Suspended{Unknown: &journal.UnknownWrite{Name: "n"}},
@@ -123,13 +123,17 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{Series: []journal.Series{series}}, journal.HistoryJoined{Series: []journal.Series{series}},
 			journal.Resumed{Series: &series, Covered: true}, journal.Suspended{Series: &journal.SeriesLimits{Calls: 1, Seconds: 1}},
 			journal.ToolCallStarted{CoveredBy: &journal.Cover{Series: "s", By: "b", ByTenant: "t", DecidedBy: "d"}},
+			withSpec(`{"agents":[{"spec":{"mcp_servers":[{"overrides":{"*":{"omit":["$.a"]}}}]}}]}`),
+			withSpec(`{"mcp_servers":[{"headers":{"X-Project-Key":{"public":true,"value":"support"}}}]}`),
+			withSpec(`{"mcp_servers":[{"overrides":{"find":{"arguments":{"q":"A name."},"description":"Finds."}}}]}`),
+			journal.Resumed{RepeatOnly: true},
 		},
-		"@18": {
+		"@19": {
+			withSpec(`{"mcp_servers":[{"overrides":{"*":{"invented":1}}}]}`),
+			withSpec(`{"mcp_servers":[{"headers":{"X-Project-Key":{"invented":1}}}]}`),
 			journal.ToolCallStarted{Replay: 4},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
-			withSpec(`{"agents":[{"spec":{"mcp_servers":[{"overrides":{"*":{"omit":["$.a"]}}}]}}]}`),
-			withSpec(`{"mcp_servers":[{"headers":{"X-Project-Key":{"public":true,"value":"support"}}}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
 			withSpec(`{"peers":[{"invented":1}]}`), journal.RunStarted{Requires: "invented"}, journal.Suspended{Reason: "invented"},
 			withSpec(`{"invented":1}`), withSpec(`{"model":{"fallback":[{"invented":1}]}}`),
@@ -168,14 +172,14 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@18"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@19"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
 }
 
 func TestUntag_ReadsTheTagsOfEveryRelease(t *testing.T) {
-	for _, stored := range []journal.Type{"resumed", "resumed@2", "resumed@16", "resumed@17", "resumed@18"} {
+	for _, stored := range []journal.Type{"resumed", "resumed@2", "resumed@17", "resumed@18", "resumed@19"} {
 		rows := []journal.StoredAt{{Stored: journal.Stored{Type: stored}}}
 		if err := journalformat.Untag("run", rows); err != nil || rows[0].Type != journal.TypeResumed {
 			t.Errorf("Untag(%q) = %q, %v", stored, rows[0].Type, err)
@@ -189,9 +193,9 @@ func TestColumn_LeavesAFinishedRunToThePreviousRelease(t *testing.T) {
 		tags   []string
 		want   int
 	}{
-		{journal.StatusRunning, []string{"run_continued@17"}, 18},
-		{journal.Status(journal.StateAborted), []string{"cancel_requested@17", "run_finished@17"}, 17},
-		{journal.Status(journal.StateAborted), []string{"tool_call_finished@18", "run_finished@17"}, 18},
+		{journal.StatusRunning, []string{"run_continued@18"}, 19},
+		{journal.Status(journal.StateAborted), []string{"cancel_requested@18", "run_finished@18"}, 18},
+		{journal.Status(journal.StateAborted), []string{"tool_call_finished@19", "run_finished@18"}, 19},
 	} {
 		if got := journalformat.Column(test.status, test.tags); got != test.want {
 			t.Errorf("Column(%s, %q) = %d, want %d", test.status, test.tags, got, test.want)
@@ -202,8 +206,8 @@ func TestColumn_LeavesAFinishedRunToThePreviousRelease(t *testing.T) {
 func TestTag_DoesNotScanRawResult(t *testing.T) {
 	const unterminated = `{"text`
 	got := journalformat.Tag(journal.ToolCallFinished{Raw: []byte(unterminated)}, []byte(`{"call_id":"a","raw":`+unterminated+"}"))
-	if got != "tool_call_finished@17" {
-		t.Errorf("Tag = %q, want format 17", got)
+	if got != "tool_call_finished@18" {
+		t.Errorf("Tag = %q, want format 18", got)
 	}
 }
 

@@ -89,7 +89,7 @@ func RetryUntilExpired(ctx context.Context, attempt func() error) error {
 	return failure.New(failure.KindBusy, (&tooOldError{alive}).Error(), nil)
 }
 
-// DescribeOlder returns a text such as "2 processes of an older release (0.17.0) still use the store".
+// DescribeOlder returns a text such as "2 processes of an older release (0.18.0) still use the store".
 func DescribeOlder(leases []storeext.Lease) string {
 	var releases []string
 	for _, lease := range leases {

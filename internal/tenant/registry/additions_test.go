@@ -18,7 +18,7 @@ const releasedFields = `allow budget budget.daily budget.daily.max_cost budget.d
 	rules.*.total.per rules.*.total.period rules.*.when servers specs webhooks webhooks.*.credential webhooks.*.events
 	webhooks.*.former_credentials webhooks.*.gateway_calls webhooks.*.metadata webhooks.*.url
 	approvals approvals.by_other budget.per_user identity_urls rules.*.total
-	approvals.series approvals.series.tools bind bind.*.arguments bind.*.except bind.*.tools`
+	approvals.series approvals.series.tools bind bind.*.arguments bind.*.except bind.*.tools values`
 
 func TestAddedFields_CoverEveryNewField(t *testing.T) {
 	fields := fieldsOf("", reflect.TypeFor[config.Tenant]())

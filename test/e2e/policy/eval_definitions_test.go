@@ -51,8 +51,8 @@ func TestDefinitions_FurtherRunAddsOnlyDigests(t *testing.T) {
 		t.Errorf("the documents have %d bytes after one Run and %d after two", first, second)
 	}
 	// The tag shows that the previous release reads the record.
-	if n := query(`SELECT count(*) FROM records WHERE type = 'turn_started@17' AND length(body) < 100`); n != 4 {
-		t.Errorf("%d of 4 turns are small and in format 16", n)
+	if n := query(`SELECT count(*) FROM records WHERE type = 'turn_started@18' AND length(body) < 100`); n != 4 {
+		t.Errorf("%d of 4 turns are small and in the previous release's format", n)
 	}
 }
 

@@ -142,7 +142,7 @@ func TestSendFiles_ReplacesOnlyWholeValues(t *testing.T) {
 		if started := entries[journal.ToolCallStarted](m.node, id)[1]; bytes.Contains(started.Arguments, []byte("Zmlyc3Q")) || len(started.SentFiles) != 3 {
 			t.Errorf("the record has %s and %+v", started.Arguments, started.SentFiles)
 		}
-		if tag := journalformat.Tag(m.records(id)[0].Entry, []byte("{}")); tag != "run_started@17" {
+		if tag := journalformat.Tag(m.records(id)[0].Entry, []byte("{}")); tag != "run_started@18" {
 			t.Errorf("the first record has the tag %s", tag)
 		}
 	}

@@ -154,6 +154,7 @@ func TestProgram_ReplaysAcrossAnUpgrade(t *testing.T) {
 		"53302bd1": "display.max_columns display.width display.precision display.float_format",
 		"fada93a2": "display.max_columns display.width display.precision display.float_format",
 		"ea929c29": "display.max_columns display.width display.precision display.float_format",
+		"fc915eb6": "display.max_columns display.width display.precision display.float_format",
 	} {
 		t.Run(commit, func(t *testing.T) { replayAcrossUpgrade(t, testenv.ReleasedBinary(t, commit), options) })
 	}
