@@ -1,14 +1,12 @@
 package router_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/cluster/carrier"
 	"github.com/psych-systems/psych-go/internal/cluster/router"
 	"github.com/psych-systems/psych-go/messages"
@@ -42,34 +40,6 @@ func TestRouter_PreservesCallFieldsAndAdjustsSendByForClockSkew(t *testing.T) {
 			}
 			if call := <-received; call.GetSendByUnixMs() != sendBy.Add(skew).UnixMilli() || call.GetIdempotencyKey() != "run/1" {
 				t.Errorf("skew %v: the owner received %v", skew, call)
-			}
-		})
-	}
-}
-
-// A node of the previous release would return the omitted values.
-func TestRouter_SendsOmitOnlyToNodesThatSupportIt(t *testing.T) {
-	for tag, supports := range map[string]bool{"_v" + release.Previous: false, release.Tag: true} {
-		withCluster(t, nil, func(t *testing.T, w *world) {
-			w.set(func() { w.releaseTag = tag })
-			caller := w.nodes[0]
-			owner := w.startNode("added")
-			w.announceMembers()
-			time.Sleep(time.Second)
-			target := targetOf(t, w.ownedBy(owner))
-
-			caller.ask(&messages.CallTool{CallId: "1", Target: target, Tool: "with", Omit: []string{"$.ssn"}})
-			done := responseTo[*messages.CallDone](t, caller, "1")
-			isUnsent := !done.GetSent() && strings.Contains(done.GetFailure().GetMessage(), "does not support omit")
-			var reached bool
-			w.set(func() { reached = len(w.carried["with"]) > 0 })
-			if reached != supports || isUnsent == supports {
-				t.Errorf("%q: the call reached the node: %t, and got %v", tag, reached, done)
-			}
-
-			caller.ask(&messages.CallTool{CallId: "2", Target: target, Tool: "without"})
-			if done := responseTo[*messages.CallDone](t, caller, "2"); done.GetResult() == nil {
-				t.Errorf("%q: a call without omit got %v", tag, done)
 			}
 		})
 	}

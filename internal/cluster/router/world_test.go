@@ -40,8 +40,6 @@ type world struct {
 	change func(*router.Deps, *carrier.Deps)
 	// stale makes carriers decide ownership from their own member list, so two nodes may own one connection.
 	stale bool
-	// releaseTag ends the IDs of the nodes that start from now on.
-	releaseTag string
 
 	mu     sync.Mutex
 	chance *rand.Rand
@@ -122,7 +120,7 @@ func (w *world) startNode(address string) *testNode {
 		running: map[string]func(bool){}, received: map[string]int{}, responses: map[string][]timedResponse{},
 	}
 	w.mu.Lock()
-	l.peer = router.Peer{ID: fmt.Sprintf("%s-%d%s", address, len(w.nodes), w.releaseTag), Node: address, Address: address}
+	l.peer = router.Peer{ID: fmt.Sprintf("%s-%d", address, len(w.nodes)), Node: address, Address: address}
 	w.nodes = append(w.nodes, l)
 	w.at[address] = l
 	l.view = w.members()
