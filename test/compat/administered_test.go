@@ -111,13 +111,21 @@ func checkAdministered(current *process, db *database, r release, peers *peers) 
 	user.callGateway(kept.Session)
 }
 
-func export(t *testing.T, directory, binary string, r release) (lines string) {
-	// Each format except 10 added a tenant to the fixtures.
+func export(t *testing.T, directory, binary string, r release) string {
+	// Each format up to 15, except 10, added a tenant to the fixtures.
 	tenants := []string{
 		"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell", "",
 		"soylent", "cyberdyne", "oscorp", "aperture", "massive",
 	}
-	for _, tenant := range tenants[:min(r.format, len(tenants))] {
+	tenants = tenants[:min(r.format, len(tenants))]
+	if r.format >= 18 {
+		tenants = append(tenants, "sirius", "vandelay")
+	}
+	return exportTenants(t, directory, binary, tenants)
+}
+
+func exportTenants(t *testing.T, directory, binary string, tenants []string) (lines string) {
+	for _, tenant := range tenants {
 		if tenant == "" {
 			continue
 		}

@@ -29,6 +29,8 @@ type database struct {
 	server    *postgrestest.Server
 	// copied means that the PostgreSQL database holds a copy of the SQLite fixture.
 	copied bool
+	// encrypted means that the processes on the database have the content key, and selects the encrypted fixtures.
+	encrypted bool
 	// tokenKey encrypts the stored secrets and grants. "" selects the default one.
 	tokenKey string
 	// selectors lists the classes of tools for which the processes on the database require approval.
@@ -97,6 +99,9 @@ func column[T any](d *database, query string) (values []T) {
 
 // fixture returns the path of a release's file for this kind of database.
 func (d *database) fixture(r release, suffix string) string {
+	if d.encrypted {
+		suffix = "encrypted." + suffix
+	}
 	if d.server != nil && !d.copied {
 		return r.fixture("postgres." + suffix)
 	}

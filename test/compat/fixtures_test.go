@@ -68,6 +68,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 17 {
 		generateWorkshop(old, db, r, peers)
 	}
+	if r.format >= 18 {
+		generateClinic(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -98,15 +101,7 @@ func (d *database) extendNotes(r release, by time.Duration) {
 // expired, and ends the killed process's lease.
 func moveToPresent(db *database, r release) {
 	age := db.age()
-	for _, stored := range column[[]byte](db, `SELECT body FROM records`) {
-		body := journalformat.Expand(stored)
-		for _, member := range []string{"expires_at", "retry_at", "parent.deadline", "series.expires_at", "series.0.expires_at"} {
-			if at := gjson.GetBytes(body, member); at.Exists() {
-				moved := bytes.Replace(body, []byte(at.Str), []byte(at.Time().Add(age).Format(time.RFC3339Nano)), 1)
-				db.exec(`UPDATE records SET body = $1 WHERE body = $2`, moved, stored)
-			}
-		}
-	}
+	moveRecordsToPresent(db, age)
 	db.exec(`UPDATE records SET at = at + $1`, int64(age))
 	db.exec(`UPDATE runs SET expires_at = expires_at + $1 WHERE expires_at > 0`, int64(age))
 	if r.format >= 2 {
@@ -123,17 +118,48 @@ func moveToPresent(db *database, r release) {
 		db.exec(`UPDATE skill_holds SET used_at = used_at + $1`, int64(age))
 	}
 	if r.format >= 5 {
-		// A webhook event is dropped a week after it happened.
-		for _, event := range column[string](db, `SELECT event FROM webhook_outbox`) {
-			at := gjson.Get(event, "timestamp")
-			moved := strings.Replace(event, at.Str, at.Time().Add(age).Format(time.RFC3339Nano), 1)
-			db.exec(`UPDATE webhook_outbox SET event = $1 WHERE event = $2`, moved, event)
-		}
+		moveEventsToPresent(db, age)
 	}
 	if r.format >= 7 {
 		moveTotalsToPresent(db, age)
 	}
 	db.endLeases()
+}
+
+// moveTimes returns a function that adds age to the times at the given paths of a JSON value, which may be compressed.
+// The function returns its argument if that has none of them.
+func moveTimes(age time.Duration, paths ...string) func([]byte) []byte {
+	return func(stored []byte) []byte {
+		value := journalformat.Expand(stored)
+		for _, member := range paths {
+			if at := gjson.GetBytes(value, member); at.Exists() {
+				value = bytes.Replace(value, []byte(at.Str), []byte(at.Time().Add(age).Format(time.RFC3339Nano)), 1)
+				stored = value
+			}
+		}
+		return stored
+	}
+}
+
+func moveRecordsToPresent(db *database, age time.Duration) {
+	move := moveTimes(age, "expires_at", "retry_at", "parent.deadline", "series.expires_at", "series.0.expires_at")
+	const records = ` FROM records JOIN runs ON runs.id = records.run ORDER BY records.run, records.seq`
+	runIDs := column[string](db, `SELECT runs.run_id`+records)
+	seqs := column[string](db, `SELECT CAST(records.seq AS TEXT)`+records)
+	for i, stored := range column[[]byte](db, `SELECT records.body`+records) {
+		if moved := db.rewrite(stored, move, "records", "body", runIDs[i], seqs[i]); !bytes.Equal(moved, stored) {
+			db.exec(`UPDATE records SET body = $1 WHERE body = $2`, moved, stored)
+		}
+	}
+}
+
+// moveEventsToPresent keeps the undelivered webhook events, which are dropped a week after they happened.
+func moveEventsToPresent(db *database, age time.Duration) {
+	ids := column[string](db, `SELECT id FROM webhook_outbox ORDER BY tenant, id`)
+	for i, event := range column[string](db, `SELECT event FROM webhook_outbox ORDER BY tenant, id`) {
+		moved := db.rewriteText(event, moveTimes(age, "timestamp"), "webhook_outbox", "event", ids[i])
+		db.exec(`UPDATE webhook_outbox SET event = $1 WHERE event = $2`, moved, event)
+	}
 }
 
 func TestFixtures_ReleasedRunsContinue(t *testing.T) {
@@ -223,6 +249,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 17 {
 			checkWorkshop(current, db, r)
+		}
+		if r.format >= 18 {
+			checkClinic(current, db, r)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -24,7 +25,7 @@ type market struct {
 	Client string
 	// Asking waits for the user to connect that server.
 	Asking string
-	// Declined has a sub-agent that may not ask for it, because the user has declined.
+	// Declined has a sub-agent that may not use it, because the user has declined.
 	Declined string
 	// Keyed is the Run of a message whose idempotency key is not UTF-8.
 	Keyed string
@@ -63,6 +64,12 @@ func generateMarket(old *process, db *database, r release, peers *peers) {
 	user.await(kept.Declined, "suspended")
 	delegation := fmt.Sprintf(`helper {"task": %q}`, connectShop)
 	user.post("conversations/"+kept.Declined+"/messages", fmt.Sprintf(`{"input": %q, "mode": "steer"}`, delegation))
+	if r.format >= 18 { // a steering message no longer declines, so the sub-agent asks again
+		harness.WaitUntil(t, "the sub-agent's request", func() bool {
+			return user.get("runs/"+kept.Declined).Get("waits.0.origin.agent").Str == "helper"
+		})
+		user.post("runs/"+kept.Declined+"/deny", "{}")
+	}
 	user.await(kept.Declined, "completed")
 	kept.Keyed = kept.keyedMessage().sendTo(user)
 

@@ -9,9 +9,15 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// workshopPolicy has the fields of a policy that format 17 has added. Only a stored policy may still have its own bind.
-const workshopPolicy = `{"allow": {"*": ["*"]}, "approvals": {"series": {"tools": ["bench__scrap"]}},
-	"bind": [{"tools": ["bench__whose"], "arguments": {"account": "'W-7'"}}]}`
+// workshopPolicy returns a policy with the fields that format 17 has added. Later releases enforce a tenant's own bind if it
+// is stored, but reject a new one, so their tenant has a value for [clinicBind].
+func workshopPolicy(r release) string {
+	binding := `"bind": [{"tools": ["bench__whose"], "arguments": {"account": "'W-7'"}}]`
+	if r.format >= 18 {
+		binding = `"values": {"account": "W-7"}`
+	}
+	return `{"allow": {"*": ["*"]}, "approvals": {"series": {"tools": ["bench__scrap"]}}, ` + binding + `}`
+}
 
 // workshop holds what clients of the tenant "sirius" obtained while they stored the data of format 17.
 type workshop struct {
@@ -26,13 +32,13 @@ type workshop struct {
 	Lost string
 }
 
-// storeWorkshop has a process store the tenant "sirius" and its Runs and notes.
-func storeWorkshop(p *process, binary string, peers *peers) workshop {
+// storeWorkshop has a process of the release store the tenant "sirius" and its Runs and notes.
+func storeWorkshop(p *process, r release, peers *peers) workshop {
 	t := p.t
-	token := execute(t, p.directory, binary, "admin", "tokens", "create", "platform/workshop", "--role", "admin,operator,approver")
+	token := execute(t, p.directory, r.binary(t), "admin", "tokens", "create", "platform/workshop", "--role", "admin,operator,approver")
 	operator := p.as(strings.TrimSpace(token))
 	operator.awaitAccess("caller")
-	_, err := operator.request("PUT", "tenants/sirius", workshopPolicy)
+	_, err := operator.request("PUT", "tenants/sirius", workshopPolicy(r))
 	check(t, err)
 	_, err = operator.request("PUT", "specs/stored?tenant=sirius", fmt.Sprintf(`{"name": "stored", "model": "m", "mcp_servers": [
 		{"name": "bench", "url": "%[1]s/bench"}, {"name": "bank", "url": "%[1]s/bank"}]}`, peers.origin))
@@ -79,7 +85,7 @@ func useWorkshop(p *process, kept workshop) {
 
 // generateWorkshop has the release write the fixtures of format 17.
 func generateWorkshop(old *process, db *database, r release, peers *peers) {
-	encoded, err := json.Marshal(storeWorkshop(old, r.binary(old.t), peers))
+	encoded, err := json.Marshal(storeWorkshop(old, r, peers))
 	check(old.t, err)
 	writeFile(old.t, db.fixture(r, "workshop.json"), string(encoded)+"\n")
 }
@@ -97,9 +103,9 @@ func TestRollingUpgrade_KeepsSeriesBindingsAndHolds(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, db *database) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		db.selectors = lastRelease.selectors()
-		old := serve(t, released, db, peers)
-		current := serve(t, binary, db, peers)
-		useWorkshop(current, storeWorkshop(old, released, peers))
+		old := serve(t, released, db, peers, lastRelease.settings()...)
+		current := serve(t, binary, db, peers, lastRelease.settings()...)
+		useWorkshop(current, storeWorkshop(old, lastRelease, peers))
 	})
 }
 

@@ -220,12 +220,7 @@ func useDesk(p *process, db *database, r release, kept desk, peers *peers) {
 	operator.completes(kept.Draft, "Nobody.")
 	operator.completes(operator.followUp(kept.Draft, `load_skill {"name": "triage"}`), "Oldest first.")
 
-	peers.event.Store(nil)
-	harness.WaitUntil(p.t, "the next attempt to deliver the webhook", func() bool {
-		_, _ = db.Exec(`UPDATE webhook_outbox SET due_at = 0`) // SQLite may be locked; the next round tries again
-		return peers.event.Load() != nil
-	})
-	event := gjson.Get(*peers.event.Load(), "data.[run_id,draft,metadata.ticket]").Raw
+	event := gjson.Get(peers.nextEvent(db), "data.[run_id,draft,metadata.ticket]").Raw
 	if want := fmt.Sprintf(`[%q,true,"4712"]`, kept.Cancelled); event != want {
 		p.t.Errorf("the webhook has %s, want %s", event, want)
 	}

@@ -66,6 +66,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 		fifteenthRelease:   6,
 		sixteenthRelease:   6,
 		seventeenthRelease: 6,
+		eighteenthRelease:  6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
 			r.skipUnlessInTier(t)

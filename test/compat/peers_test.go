@@ -60,6 +60,7 @@ const reasonedText = "<think>Let me see.</think>It is decided."
 // the MCP server "notes", whose login is optional, the MCP server "bank", which loses the responses of "wire", and a receiver of webhooks.
 // The MCP servers "browser" and "mail" have sessions, "scanner" returns a large PDF, and "down" is unavailable.
 // The MCP server "bench" has a tool for series, and one that returns its bound argument.
+// The MCP server "crm" is described at [newCRM].
 // The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
 	model   *mcptest.Model
@@ -70,6 +71,9 @@ type peers struct {
 	// release unblocks the tool "slow".
 	release       chan struct{}
 	slow, refunds atomic.Int64
+	// While holdsBookings is set, the tool "book" sends on booking when it is called, and then waits to receive from it.
+	holdsBookings atomic.Bool
+	booking       chan struct{}
 	// event is the body of the latest webhook. The receiver always fails, so each event stays in the outbox.
 	event atomic.Pointer[string]
 }
@@ -82,7 +86,12 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		listener, err = net.Listen("tcp", address)
 		return err == nil
 	})
-	p := &peers{model: mcptest.NewModel(t), origin: "http://" + listener.Addr().String(), release: make(chan struct{})}
+	p := &peers{
+		model:   mcptest.NewModel(t),
+		origin:  "http://" + listener.Addr().String(),
+		release: make(chan struct{}),
+		booking: make(chan struct{}),
+	}
 	p.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		if gjson.GetBytes(request.Body, "model").Str == "clerk" {
 			return respondAsClerk(request)
@@ -120,6 +129,7 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		mcptest.Tool{Name: "scrap", Annotations: `{"destructiveHint": true}`, Call: p.call},
 		mcptest.Tool{Name: "whose", InputSchema: `{"type": "object", "properties": {"account": {"type": "string"}}}`, Call: p.call},
 	)))
+	mux.Handle("/crm", newCRM(t, p))
 	mux.HandleFunc("/hook", func(w http.ResponseWriter, r *http.Request) {
 		if body, err := io.ReadAll(r.Body); err == nil {
 			p.event.Store(new(string(body)))
@@ -188,6 +198,16 @@ func (p *peers) call(ctx context.Context, call mcptest.Call) mcptest.Result {
 		}
 	}
 	return mcptest.Text(call.Tool + " done")
+}
+
+// nextEvent makes the undelivered webhook events due, and returns the first that arrives.
+func (p *peers) nextEvent(db *database) string {
+	p.event.Store(nil)
+	harness.WaitUntil(db.t, "the next attempt to deliver the webhook", func() bool {
+		_, _ = db.Exec(`UPDATE webhook_outbox SET due_at = 0`) // SQLite may be locked; the next round tries again
+		return p.event.Load() != nil
+	})
+	return *p.event.Load()
 }
 
 func (p *peers) spec() string {

@@ -54,8 +54,9 @@ var (
 	fourteenthRelease  = release{"ffdc1bb9", 14, "127.0.0.1:23419"}
 	fifteenthRelease   = release{"53302bd1", 15, "127.0.0.1:23302"}
 	sixteenthRelease   = release{"fada93a2", 16, "127.0.0.1:23932"}
-	seventeenthRelease = release{testenv.LastRelease, 17, "127.0.0.1:23929"}
-	lastRelease        = seventeenthRelease
+	seventeenthRelease = release{"ea929c29", 17, "127.0.0.1:23929"}
+	eighteenthRelease  = release{testenv.LastRelease, 18, "127.0.0.1:23915"}
+	lastRelease        = eighteenthRelease
 )
 
 // releases lists all releases, oldest first.
@@ -63,7 +64,7 @@ var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
 	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease,
 	eleventhRelease, twelfthRelease, thirteenthRelease, fourteenthRelease, fifteenthRelease,
-	sixteenthRelease, seventeenthRelease,
+	sixteenthRelease, seventeenthRelease, eighteenthRelease,
 }
 
 // releasesSince returns first and all later releases.
@@ -111,7 +112,9 @@ func (r release) selectors() string {
 
 // settings returns the lines of configuration that the release's fixtures need.
 func (r release) settings() (lines []string) {
-	if r.format >= 3 {
+	if r.format >= 18 {
+		lines = append(lines, clinicLabels, clinicBind)
+	} else if r.format >= 3 {
 		lines = append(lines, teamLabels)
 	}
 	if r.format >= 5 {
@@ -166,7 +169,7 @@ type process struct {
 const configuration = `store: %q
 token_store: %q
 model: {api: openai, base_url: %q}
-secrets: {file: secrets.yaml, identity_key: identity, token_key: tokens}
+secrets: {file: secrets.yaml, identity_key: identity, token_key: tokens%s}
 specs: specs
 approvals: {selectors: [%s], always: [shop__refund], never: [shop__lookup, shop__slow, shop__large, bank__audit]}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
@@ -174,15 +177,19 @@ http: {listen: "127.0.0.1:0", public_url: "https://agents.example.com", tokens: 
 serve: {runs: 4, runs_per_tenant: 4}
 `
 
-const secrets = `{"*": {"*": {identity: identity key of the fixtures, tokens: %s}}, acme: {"*": {hook: whsec_c2lnbmluZyBrZXkgb2YgdGhlIGZpeHR1cmVzIQ==}}}`
+const secrets = `{"*": {"*": {identity: identity key of the fixtures, tokens: %s, content: %s}}, acme: {"*": {hook: whsec_c2lnbmluZyBrZXkgb2YgdGhlIGZpeHR1cmVzIQ==}}}`
 
 // configure writes the files of a deployment and returns their directory.
 func configure(t *testing.T, db *database, peers *peers, settings ...string) string {
 	t.Helper()
+	var encryption string
+	if db.encrypted {
+		encryption = ", content_key: content"
+	}
 	directory := t.TempDir()
 	for name, content := range map[string]string{
-		"runtime.yaml":       fmt.Sprintf(configuration, db.url, db.url, peers.origin+"/v1", db.selectors) + strings.Join(settings, "\n"),
-		"secrets.yaml":       fmt.Sprintf(secrets, cmp.Or(db.tokenKey, "token key of the fixtures")),
+		"runtime.yaml":       fmt.Sprintf(configuration, db.url, db.url, peers.origin+"/v1", encryption, db.selectors) + strings.Join(settings, "\n"),
+		"secrets.yaml":       fmt.Sprintf(secrets, cmp.Or(db.tokenKey, "token key of the fixtures"), contentKey),
 		"tokens.yaml":        fmt.Sprintf("- {sha256: %x, tenant: acme, principal: ann, roles: [approver]}", sha256.Sum256([]byte(apiToken))),
 		"specs/support.yaml": peers.spec(),
 	} {

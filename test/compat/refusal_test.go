@@ -18,7 +18,7 @@ import (
 
 func TestRefusal_OnlyInspectsBesideATooOldRelease(t *testing.T) {
 	t.Parallel()
-	released, binary := sixteenthRelease.binary(t), testenv.RuntimeBinary(t)
+	released, binary := seventeenthRelease.binary(t), testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		old := serve(t, released, db, peers)
@@ -37,9 +37,9 @@ func TestRefusal_OnlyInspectsBesideATooOldRelease(t *testing.T) {
 			"runs approve " + id + " --by ann",
 			"admin tokens create acme/bob",
 		} {
-			executeFailing(t, directory, binary, arguments, "older release (0.16.0)", "only with "+version.Previous)
+			executeFailing(t, directory, binary, arguments, "older release (0.17.0)", "only with "+version.Previous)
 		}
-		executeFailing(t, old.directory, binary, "admin tokens create acme/bob", "older release (0.16.0)")
+		executeFailing(t, old.directory, binary, "admin tokens create acme/bob", "older release (0.17.0)")
 		for _, arguments := range []string{"runs ls", "runs show " + id, "admin tenants list", "tools specs/support.yaml --scope acme/ann"} {
 			execute(t, directory, binary, strings.Fields(arguments)...)
 		}
@@ -92,12 +92,12 @@ func TestRefusal_PrecedesAMigration(t *testing.T) {
 func TestRefusal_FailsNew(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, func(t *testing.T, db *database) {
-		const owner = "owner_abc_v0.16.0_s"
+		const owner = "owner_abc_v0.17.0_s"
 		options := psych.Options{Store: db.open()}
 		stop := db.renewLease(owner)
 		_, err := psych.New(options)
 		stop()
-		if failure.KindOf(err) != failure.KindBusy || !strings.Contains(err.Error(), "(0.16.0)") {
+		if failure.KindOf(err) != failure.KindBusy || !strings.Contains(err.Error(), "(0.17.0)") {
 			t.Fatalf("New = %v, want an error that names the release", err)
 		}
 

@@ -4,29 +4,26 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	version "github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// Each Spec has its own URL and therefore its own connection, so the other node owns about half of them. A node of the previous
-// release ignores only_unsent, and cancels the write. Whichever node has the connection, the equal repeat must be held.
+// Each Spec has its own URL and therefore its own connection, so the other node owns about half of them.
+// Whichever node has the connection, the write finishes, and its equal repeat is held.
 func TestStop_HoldsTheRepeatAcrossNodes(t *testing.T) {
 	t.Parallel()
 	const specs = 14
 	for name, test := range map[string]struct {
-		binary      func(*testing.T) string
-		host        string
-		wantUnknown bool
+		binary func(*testing.T) string
+		host   string
 	}{
-		"of this release":     {func(t *testing.T) string { return testenv.RuntimeBinary(t) }, "127.0.0.37", false},
-		"of the last release": {lastRelease.binary, "127.0.0.38", true},
+		"of this release":     {func(t *testing.T) string { return testenv.RuntimeBinary(t) }, "127.0.0.37"},
+		"of the last release": {lastRelease.binary, "127.0.0.38"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db := &database{url: postgrestest.Start(t).Database(), tokenKey: signingKey}
@@ -49,7 +46,6 @@ func TestStop_HoldsTheRepeatAcrossNodes(t *testing.T) {
 			}
 			own := serveIn(t, testenv.RuntimeBinary(t), directory)
 
-			outcomes := map[string]int{}
 			for i := range specs {
 				request := fmt.Sprintf(`{"spec": "s%[1]d", "input": "1 times bank__pay {\"order\": %[1]d}"}`, i)
 				stopped := own.post("runs", request).Get("run_id").Str
@@ -57,19 +53,16 @@ func TestStop_HoldsTheRepeatAcrossNodes(t *testing.T) {
 				other.post("runs/"+stopped+"/cancel", "{}")
 				own.await(stopped, "aborted")
 				outcome := own.get("runs/" + stopped + "/records").Get(`records.#(type=="tool_call_finished").outcome`).Str
-				outcomes[outcome]++
+				if outcome != "ok" {
+					t.Errorf("the stopped write %d has the outcome %s", i, outcome)
+				}
 
 				repeat := own.post("runs", request).Get("run_id").Str
 				own.await(repeat, "suspended")
-				// Either node may execute the repeat. The previous release holds it too, but cannot say that the call was made.
-				isOld := strings.HasSuffix(own.get("runs/"+repeat+"/records").Get("records.#.owner|0").Str, "_v"+version.Previous)
-				if wait := own.get("runs/" + repeat).Get("waits.0"); wait.Get("unknown.calls.0.made").Bool() != (outcome == "ok" && !isOld) {
+				if wait := own.get("runs/" + repeat).Get("waits.0"); !wait.Get("unknown.calls.0.made").Bool() {
 					t.Errorf("after the outcome %s, the wait is %s", outcome, wait)
 				}
 				other.post("runs/"+repeat+"/cancel", "{}")
-			}
-			if outcomes["ok"] == 0 || outcomes["ok"]+outcomes["unknown"] != specs || (outcomes["unknown"] > 0) != test.wantUnknown {
-				t.Errorf("the stopped writes have the outcomes %v", outcomes)
 			}
 		})
 	}

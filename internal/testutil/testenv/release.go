@@ -11,7 +11,7 @@ import (
 )
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "ea929c29"
+const LastRelease = "fc915eb6"
 
 // ReleasedBinary marks the test as [Heavy] and returns the path of a release's cmd/runtime.
 // It builds the commit from git history, unless .cache/compat has the binary or the variable
