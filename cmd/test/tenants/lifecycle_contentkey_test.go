@@ -2,7 +2,6 @@ package tenants_test
 
 import (
 	"database/sql"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -31,6 +30,7 @@ func (s *site) expectOutput(script, want string) {
 }
 
 func TestContentKey_EncryptsAServingStore(t *testing.T) {
+	testenv.Heavy(t, "starts many processes")
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) {
 		s := newSite(t)
@@ -77,17 +77,14 @@ func expectExport(s *site, want string) {
 
 const privateWord = "zanzibar"
 
-// encryptStore encrypts a store that the last release has filled, and rotates its key. It returns the final export.
+// encryptStore encrypts a plain store, and rotates its key. It returns the final export.
+// Package test/compat does the same with a store of the last release.
 func encryptStore(s *site, store string, db *sql.DB, dump func() string) string {
 	t := s.t
-	s.env = append(s.env, "RELEASED="+testenv.ReleasedBinary(t, testenv.LastRelease))
 	s.configure(store, store, "")
 	s.write("secrets.yaml", `"*": {"*": {token-key: a key of sixteen bytes, identity-key: another key of sixteen,
   content-1: the first key for content, content-2: the second key for content, content-3: a key that was never used}}`)
-	host := newHost()
-	old := &lifecycleNode{s, host, s.command("HOST=" + host + " exec $RELEASED serve --config runtime.yaml")}
-	check(t, old.process.Start())
-	t.Cleanup(old.kill)
+	old := s.serve(newHost(), "")
 	token := old.ready().onboard("acme", "{}")
 	// The word is beyond the preview.
 	long := strings.Repeat("so ", 100) + privateWord
@@ -96,7 +93,7 @@ func encryptStore(s *site, store string, db *sql.DB, dump func() string) string 
 	old.want(200, token, "POST /v1/runs/"+first+"/feedback", `{"score":1,"comment":"`+privateWord+`"}`)
 	old.want(201, token, "POST /v1/schedules", `{"spec":"agent","cron":"0 0 1 1 *","input":"`+privateWord+`"}`)
 
-	// Without a key, this release shares the store with the last one.
+	// Without a key, a second process shares the store.
 	keyless := s.serve(newHost(), "").ready()
 	old.want(200, token, "GET /v1/runs/"+keyless.complete(token, privateWord), "")
 	if keyless.want(200, token, "GET /v1/caller", "").Get("encrypted").Exists() || !inDump(dump(), privateWord) {
@@ -166,14 +163,11 @@ func expectSearches(n *lifecycleNode, token, conversation string) {
 // expectRefusals checks that no process starts without the current key.
 func expectRefusals(s *site) {
 	s.t.Helper()
-	serve := func(binary string) string {
-		return fmt.Sprintf("! HOST=%s %s serve --config runtime.yaml", newHost(), binary)
-	}
+	serve := func() string { return "! HOST=" + newHost() + " runtime serve --config runtime.yaml" }
 	s.useContentKeys("environment: false")
-	s.expectOutput(serve("runtime"), "this process has no content key")
-	s.expectOutput(serve("$RELEASED"), "a newer version")
+	s.expectOutput(serve(), "this process has no content key")
 	s.useContentKeys("content_key: content-3, former_content_keys: [content-1]")
-	s.expectOutput(serve("runtime"), "encrypted with another content key")
+	s.expectOutput(serve(), "encrypted with another content key")
 	s.useContentKeys("content_key: missing")
-	s.expectOutput(serve("runtime"), "the content key .*missing.* cannot be used")
+	s.expectOutput(serve(), "the content key .*missing.* cannot be used")
 }
