@@ -148,7 +148,7 @@ func (p *process) stopBooking(order int, peers *peers) string {
 // useClinic uses everything that storeClinic wrote.
 func useClinic(p *process, kept clinic) {
 	user := p.as(kept.Token)
-	user.awaitAccess("specs/stored")
+	user.awaitAccess("caller")
 
 	user.has("runs/"+kept.Answered+"/records", `records.#(type=="cancel_requested").answered`, "true")
 
