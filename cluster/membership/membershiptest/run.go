@@ -25,36 +25,41 @@ const (
 	pollInterval = 20 * time.Millisecond
 )
 
+// contract holds the scenarios of [Run], by name.
+var contract = map[string]func(*testing.T, func() membership.Leases){
+	"all stores list a joined member":      testJoin,
+	"names are unique among live members":  testUniqueNames,
+	"one concurrent join per name wins":    testNameRace,
+	"join is idempotent":                   testRepeatedJoin,
+	"renewal extends a lease":              testRenew,
+	"an expired lease cannot be renewed":   testExpiry,
+	"drain marks the member":               testDrain,
+	"leave removes the member immediately": testLeave,
+	"watch reports each change":            testWatch,
+	"epochs increase after members leave":  testEpochs,
+	"concurrent joins get distinct epochs": testConcurrentJoins,
+	"names may contain any text":           testUnusualNames,
+	"a cancelled call changes nothing":     testCancellation,
+	"calls fail after close":               testClosed,
+	"close during calls is safe":           testCloseInUse,
+}
+
 // Run tests a store implementation. Each call of cluster creates an empty cluster, and returns a function that
 // opens one node's store for it. Run closes the stores.
 func Run(t *testing.T, cluster func(t *testing.T) func() membership.Leases) {
-	for name, scenario := range map[string]func(*testing.T, func() membership.Leases){
-		"all stores list a joined member":      testJoin,
-		"names are unique among live members":  testUniqueNames,
-		"one concurrent join per name wins":    testNameRace,
-		"join is idempotent":                   testRepeatedJoin,
-		"renewal extends a lease":              testRenew,
-		"an expired lease cannot be renewed":   testExpiry,
-		"drain marks the member":               testDrain,
-		"leave removes the member immediately": testLeave,
-		"watch reports each change":            testWatch,
-		"epochs increase after members leave":  testEpochs,
-		"concurrent joins get distinct epochs": testConcurrentJoins,
-		"names may contain any text":           testUnusualNames,
-		"a cancelled call changes nothing":     testCancellation,
-		"calls fail after close":               testClosed,
-		"close during calls is safe":           testCloseInUse,
-	} {
-		t.Run(name, func(t *testing.T) {
-			open := cluster(t)
-			scenario(t, func() membership.Leases {
-				store := open()
-				t.Cleanup(func() {
-					testfail.Note(t, store.Close(), "Close:")
-				})
-				return store
-			})
+	for name, scenario := range contract {
+		t.Run(name, func(t *testing.T) { scenario(t, closeAtCleanup(t, cluster(t))) })
+	}
+}
+
+// closeAtCleanup returns a function like open, whose stores are closed when the test finishes.
+func closeAtCleanup(t *testing.T, open func() membership.Leases) func() membership.Leases {
+	return func() membership.Leases {
+		store := open()
+		t.Cleanup(func() {
+			testfail.Note(t, store.Close(), "Close:")
 		})
+		return store
 	}
 }
 
