@@ -19,6 +19,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -98,13 +100,13 @@ func attribute(span *trace.Span, key string) string {
 type process struct {
 	*psych.Runtime
 
-	t        *testing.T
+	t        testing.TB
 	url      string
 	observer *telemetry.Telemetry
 	shutdown func()
 }
 
-func newProcess(t *testing.T, file string, observed telemetry.Options, model *mcptest.Model, change func(*psych.Options)) *process {
+func newProcess(t testing.TB, file string, observed telemetry.Options, model *mcptest.Model, change func(*psych.Options)) *process {
 	t.Helper()
 	store, err := sqlite.Open(t.Context(), file)
 	if err != nil {
@@ -122,11 +124,15 @@ func newProcess(t *testing.T, file string, observed telemetry.Options, model *mc
 		change(&options)
 	}
 	options = observer.Around(options)
-	runtime, err := psych.New(options)
+	var hooks testhook.Settings
+	if network := nettest.NetworkOf(t); network != nil {
+		hooks.Dial = network.Dial
+	}
+	runtime, err := psych.New(testhook.With(options, hooks))
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := httptest.NewServer(observer.Handler(runtime))
+	page := nettest.NewServer(t, observer.Handler(runtime))
 	p := &process{Runtime: runtime, t: t, url: page.URL, observer: observer, shutdown: sync.OnceFunc(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), testenv.HangTimeout)
 		defer cancel()
@@ -145,7 +151,8 @@ func newProcess(t *testing.T, file string, observed telemetry.Options, model *mc
 // metrics scrapes the process.
 func (p *process) metrics() string {
 	p.t.Helper()
-	response, err := http.Get(p.url)
+	client := &http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(p.t), DisableKeepAlives: true}}
+	response, err := client.Get(p.url)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -154,12 +161,11 @@ func (p *process) metrics() string {
 	if err != nil || response.StatusCode != http.StatusOK {
 		p.t.Fatalf("%d %s (%v)", response.StatusCode, text, err)
 	}
-	http.DefaultClient.CloseIdleConnections()
 	return string(text)
 }
 
 // awaitRun waits until a Run suspends or finishes.
-func awaitRun(t *testing.T, run *psych.Run, err error) psych.Result {
+func awaitRun(t testing.TB, run *psych.Run, err error) psych.Result {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -168,9 +174,9 @@ func awaitRun(t *testing.T, run *psych.Run, err error) psych.Result {
 	return result
 }
 
-func database(t *testing.T) string { return filepath.Join(t.TempDir(), "runs.db") }
+func database(t testing.TB) string { return filepath.Join(t.TempDir(), "runs.db") }
 
-func agent(t *testing.T, change func(*spec.Spec), servers ...spec.Server) spec.Version {
+func agent(t testing.TB, change func(*spec.Spec), servers ...spec.Server) spec.Version {
 	t.Helper()
 	written := spec.Spec{Name: "support", Instructions: canary, Model: spec.Model{Model: "gpt-5"}, MCPServers: servers}
 	if change != nil {
@@ -192,7 +198,7 @@ func tool(name, annotations string) mcptest.Tool {
 }
 
 // callingModel returns a model that makes one of the calls per turn, and then responds with text.
-func callingModel(t *testing.T, calls ...mcptest.ModelCall) *mcptest.Model {
+func callingModel(t testing.TB, calls ...mcptest.ModelCall) *mcptest.Model {
 	t.Helper()
 	model := mcptest.NewModel(t)
 	model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {

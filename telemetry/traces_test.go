@@ -5,14 +5,18 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -151,22 +155,50 @@ func TestTraces_SampleWholeRuns(t *testing.T) {
 }
 
 // An unavailable collector fails no Run and delays shutdown only briefly.
+// The exporter retries each request for up to 30 seconds. Neither a Run nor a shutdown may wait for that.
 func TestTraces_CollectorOutageFailsNoRun(t *testing.T) {
-	collector := newCollector(t)
-	collector.Close()
-	p := newProcess(t, database(t), telemetry.Options{OTLP: collector.URL, Sample: 1}, callingModel(t), nil)
-	run, err := p.Start(t.Context(), testScope, agent(t, nil), canary)
-	if result := awaitRun(t, run, err); result.State != journal.StateCompleted {
-		t.Errorf("the run is %+v", result)
-	}
-	for deadline := time.Now().Add(testenv.HangTimeout); !strings.Contains(p.metrics(), "psych_traces_lost_total 2"); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the lost traces were not counted")
-		}
-	}
-	start := time.Now()
-	p.shutdown()
-	if took := time.Since(start); took > 10*time.Second {
-		t.Errorf("shutdown took %v", took)
+	const exportTimeout, flushTimeout = 30 * time.Second, 5 * time.Second
+	for name, handler := range map[string]http.HandlerFunc{
+		"its port is closed": nil,
+		"it is overloaded":   func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"it never responds": func(_ http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body) // the server notices a closed connection only after the body
+			<-r.Context().Done()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nettest.Virtual(t, func(t testing.TB) {
+				collector := nettest.NewServer(t, handler)
+				t.Cleanup(collector.Close)
+				if handler == nil {
+					collector.Close()
+				}
+				options := telemetry.Options{OTLP: collector.URL, Transport: nettest.Transport(t), Sample: 1}
+				p := newProcess(t, database(t), options, callingModel(t), nil)
+				completeRun := func() {
+					t.Helper()
+					start := time.Now()
+					run, err := p.Start(t.Context(), testScope, agent(t, nil), canary)
+					result := awaitRun(t, run, err)
+					if took := time.Since(start); result.State != journal.StateCompleted || took >= time.Second {
+						t.Errorf("after %v, the Run is %+v", took, result)
+					}
+				}
+
+				completeRun()
+				time.Sleep(2 * exportTimeout) // the model call and the Run may be in separate requests
+				synctest.Wait()
+				if !strings.Contains(p.metrics(), "psych_traces_lost_total 2\n") {
+					t.Error("the lost traces were not counted")
+				}
+
+				completeRun() // so that an export is in flight during the shutdown
+				start := time.Now()
+				p.shutdown()
+				if took := time.Since(start); took.Round(time.Second) > flushTimeout {
+					t.Errorf("shutdown took %v", took)
+				}
+			})
+		})
 	}
 }
