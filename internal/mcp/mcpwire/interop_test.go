@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -91,62 +92,64 @@ func TestCallTool_IsolatesFaultsInAllRevisions(t *testing.T) {
 	for name, era := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			release := make(chan struct{})
-			slow := mcptest.Tool{Name: "slow", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
-				select {
-				case <-release:
-				case <-ctx.Done():
-				}
-				return mcptest.Text("slow")
-			}}
-			server := mcptest.NewServer(t, append(era.options, mcptest.Tools(slow, mcptest.Tool{Name: "bad"}, mcptest.Tool{Name: "echo"}))...)
-			o := options(t, server.URL())
-			o.Transport = era.transport
-			o.MaxResponseBytes = func() int64 { return sizeLimit }
-			s, err := mcpwire.Connect(t.Context(), o, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer s.Close()
-			slowly := make(chan error, 8)
-			for range cap(slowly) {
-				go func() { _, err := call(t.Context(), s, "slow"); slowly <- err }()
-			}
-			server.WaitFor(mcptest.CallOf("slow"), cap(slowly))
-			try := func(fault mcptest.Behaviour, timeout time.Duration) {
-				server.On(mcptest.CallOf("bad"), fault)
-				ctx, cancel := context.WithTimeout(t.Context(), timeout)
-				defer cancel()
-				if text, err := call(ctx, s, "bad"); err != nil {
-					checkErrorText(t, err)
-					if failure.KindOf(err) == failure.KindInternal || timeout > time.Second && ctx.Err() != nil {
-						t.Errorf("%s: %v", fault, err)
+			nettest.Virtual(t, func(t testing.TB) {
+				release := make(chan struct{})
+				slow := mcptest.Tool{Name: "slow", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
+					select {
+					case <-release:
+					case <-ctx.Done():
 					}
-				} else if text != "ok" && len(text) > 100 {
-					t.Errorf("%s: %q", fault, text)
+					return mcptest.Text("slow")
+				}}
+				server := mcptest.NewServer(t, append(era.options, mcptest.Tools(slow, mcptest.Tool{Name: "bad"}, mcptest.Tool{Name: "echo"}))...)
+				o := options(t, server.URL())
+				o.Transport = era.transport
+				o.MaxResponseBytes = func() int64 { return sizeLimit }
+				s, err := mcpwire.Connect(t.Context(), o, "")
+				if err != nil {
+					t.Fatal(err)
 				}
-				ctx, cancel = context.WithTimeout(t.Context(), testenv.HangTimeout)
-				defer cancel()
-				if text, err := call(ctx, s, "echo"); err != nil || text != "ok" {
-					t.Fatalf("after %s: %q, %v", fault, text, err)
+				defer s.Close()
+				slowly := make(chan error, 8)
+				for range cap(slowly) {
+					go func() { _, err := call(t.Context(), s, "slow"); slowly <- err }()
 				}
-			}
-			timeout := testenv.HangTimeout
-			if era.transport == messages.TransportSSE {
-				timeout = 20 * time.Millisecond // the POST's response is ignored, so most of these calls time out
-			}
-			for _, fault := range mcptest.Faults(sizeLimit) {
-				try(fault, timeout)
-			}
-			for _, fault := range mcptest.Stalls() {
-				try(fault, 50*time.Millisecond)
-			}
-			close(release)
-			for range cap(slowly) {
-				if err := <-slowly; err != nil {
-					t.Errorf("a concurrent call failed: %v", err)
+				server.WaitFor(mcptest.CallOf("slow"), cap(slowly))
+				try := func(fault mcptest.Behaviour, timeout time.Duration) {
+					server.On(mcptest.CallOf("bad"), fault)
+					ctx, cancel := context.WithTimeout(t.Context(), timeout)
+					defer cancel()
+					if text, err := call(ctx, s, "bad"); err != nil {
+						checkErrorText(t, err)
+						if failure.KindOf(err) == failure.KindInternal || timeout > time.Second && ctx.Err() != nil {
+							t.Errorf("%s: %v", fault, err)
+						}
+					} else if text != "ok" && len(text) > 100 {
+						t.Errorf("%s: %q", fault, text)
+					}
+					ctx, cancel = context.WithTimeout(t.Context(), testenv.HangTimeout)
+					defer cancel()
+					if text, err := call(ctx, s, "echo"); err != nil || text != "ok" {
+						t.Fatalf("after %s: %q, %v", fault, text, err)
+					}
 				}
-			}
+				timeout := testenv.HangTimeout
+				if era.transport == messages.TransportSSE {
+					timeout = 20 * time.Millisecond // the POST's response is ignored, so most of these calls time out
+				}
+				for _, fault := range mcptest.Faults(sizeLimit) {
+					try(fault, timeout)
+				}
+				for _, fault := range mcptest.Stalls() {
+					try(fault, 50*time.Millisecond)
+				}
+				close(release)
+				for range cap(slowly) {
+					if err := <-slowly; err != nil {
+						t.Errorf("a concurrent call failed: %v", err)
+					}
+				}
+			})
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -204,33 +205,38 @@ func TestCallTool_BadResponseFailsOnlyItsCall(t *testing.T) {
 			for _, f := range faults {
 				t.Run(f.name, func(t *testing.T) {
 					t.Parallel()
-					p := newPeer(t, version)
-					expiring, expire := context.WithCancelCause(t.Context())
-					defer expire(nil)
-					p.handle("bad", func(w http.ResponseWriter, r *request) {
-						if f.deadline { // it must not expire before the call arrives
-							time.AfterFunc(50*time.Millisecond, func() { expire(context.DeadlineExceeded) })
-						}
-						f.peer(w, r)
-					})
-					s := connect(t, p, func(o *mcpwire.Options) {
-						o.MaxResponseBytes = func() int64 { return sizeLimit }
-					})
-					finish := startOtherCalls(t, p, s)
-					ctx, cancel := context.WithTimeout(expiring, time.Minute)
-					defer cancel()
-					text, err := call(ctx, s, "bad")
-					checkOutcome(t, f, text, err)
-					finish()
-					if text, err = call(t.Context(), s, "echo"); err != nil || text != "ok" {
-						t.Errorf("the next call: %q, %v", text, err)
-					}
-					if ran := len(p.seen("bad")); ran != 1 {
-						t.Errorf("the call was sent %d times", ran)
+					if f.deadline {
+						nettest.Virtual(t, func(t testing.TB) { testBadResponse(t, version, f) })
+					} else {
+						testBadResponse(t, version, f) // on real sockets, whose resets differ from simulated ones
 					}
 				})
 			}
 		})
+	}
+}
+
+func testBadResponse(t testing.TB, version string, f fault) {
+	p := newPeer(t, version)
+	p.handle("bad", f.peer)
+	s := connect(t, p, func(o *mcpwire.Options) {
+		o.MaxResponseBytes = func() int64 { return sizeLimit }
+	})
+	finish := startOtherCalls(t, p, s)
+	timeout := testenv.HangTimeout
+	if f.deadline {
+		timeout = 50 * time.Millisecond
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	text, err := call(ctx, s, "bad")
+	checkOutcome(t, f, text, err)
+	finish()
+	if text, err = call(t.Context(), s, "echo"); err != nil || text != "ok" {
+		t.Errorf("the next call: %q, %v", text, err)
+	}
+	if ran := len(p.seen("bad")); ran != 1 {
+		t.Errorf("the call was sent %d times", ran)
 	}
 }
 

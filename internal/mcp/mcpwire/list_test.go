@@ -15,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func list(t *testing.T, s *mcpwire.Session, etag string) *messages.Listing {
+func list(t testing.TB, s *mcpwire.Session, etag string) *messages.Listing {
 	t.Helper()
 	l, err := s.ListTools(t.Context(), "", etag)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -179,24 +180,26 @@ func TestListTools_BlamesRevisionOnlyIfOlderOneMayHelp(t *testing.T) {
 		"an older revision":      {version: legacy},
 		"legacy_protocol is set": {known: legacy},
 	} {
-		p := newPeer(t, cmp.Or(test.version, modern))
-		o := options(t, p.URL)
-		o.KnownVersion = test.known
-		s, err := mcpwire.Connect(t.Context(), o, "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if test.hasListed {
-			list(t, s, "")
-		}
-		p.handle("tools/list", hangs)
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		_, err = s.ListTools(ctx, "", "")
-		cancel()
-		s.Close()
-		if failure.KindOf(err) != failure.KindDeadlineExceeded || errors.Is(err, toolcall.ErrRevisionMayHang) != test.want {
-			t.Errorf("%s: got %v", name, err)
-		}
+		nettest.Virtual(t, func(t testing.TB) {
+			p := newPeer(t, cmp.Or(test.version, modern))
+			o := options(t, p.URL)
+			o.KnownVersion = test.known
+			s, err := mcpwire.Connect(t.Context(), o, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if test.hasListed {
+				list(t, s, "")
+			}
+			p.handle("tools/list", hangs)
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			_, err = s.ListTools(ctx, "", "")
+			cancel()
+			s.Close()
+			if failure.KindOf(err) != failure.KindDeadlineExceeded || errors.Is(err, toolcall.ErrRevisionMayHang) != test.want {
+				t.Errorf("%s: got %v", name, err)
+			}
+		})
 	}
 }
 

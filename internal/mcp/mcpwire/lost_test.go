@@ -28,39 +28,41 @@ func legacyServer(t testing.TB, tools ...mcptest.Tool) (*mcptest.Server, *mcpwir
 
 // The session is reopened only once, and calls in flight still get their replies.
 func TestRenewal_KeepsCallsInFlight(t *testing.T) {
-	const many = 64
-	release := make(chan struct{})
-	server, s := legacyServer(t, mcptest.Tool{Name: "slow", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
-		select {
-		case <-release:
-		case <-ctx.Done():
+	nettest.Virtual(t, func(t testing.TB) {
+		const many = 64
+		release := make(chan struct{})
+		server, s := legacyServer(t, mcptest.Tool{Name: "slow", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
+			select {
+			case <-release:
+			case <-ctx.Done():
+			}
+			return mcptest.Text("slow")
+		}})
+		var calls sync.WaitGroup
+		making := func(tool, want string) {
+			for range many {
+				calls.Go(func() {
+					if text, err := call(t.Context(), s, tool); err != nil || text != want {
+						t.Errorf("%s: %q, %v", tool, text, err)
+					}
+				})
+			}
 		}
-		return mcptest.Text("slow")
-	}})
-	var calls sync.WaitGroup
-	making := func(tool, want string) {
-		for range many {
-			calls.Go(func() {
-				if text, err := call(t.Context(), s, tool); err != nil || text != want {
-					t.Errorf("%s: %q, %v", tool, text, err)
-				}
-			})
+		making("slow", "slow")
+		server.WaitFor(mcptest.CallOf("slow"), many)
+		server.On("initialize", mcptest.Delay(20*time.Millisecond))
+		server.DropSessions()
+		making("echo", "ok")
+		server.WaitFor("initialize", 2)
+		close(release)
+		calls.Wait()
+		if n := len(server.Requests("initialize")); n != 2 {
+			t.Errorf("%d sessions were opened", n)
 		}
-	}
-	making("slow", "slow")
-	server.WaitFor(mcptest.CallOf("slow"), many)
-	server.On("initialize", mcptest.Delay(20*time.Millisecond))
-	server.DropSessions()
-	making("echo", "ok")
-	server.WaitFor("initialize", 2)
-	close(release)
-	calls.Wait()
-	if n := len(server.Requests("initialize")); n != 2 {
-		t.Errorf("%d sessions were opened", n)
-	}
-	if n := len(server.Requests(mcptest.CallOf("slow"))); n != many {
-		t.Errorf("%d calls that were in flight were sent %d times", many, n)
-	}
+		if n := len(server.Requests(mcptest.CallOf("slow"))); n != many {
+			t.Errorf("%d calls that were in flight were sent %d times", many, n)
+		}
+	})
 }
 
 // Each loss opens one new session and fails no call. If the server loses every session immediately, each call

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 // The session is lost if the server is upgraded or downgraded across 2026-07-28, so that its owner reconnects.
@@ -45,25 +46,27 @@ func TestReprobe_ToolErrorKeepsSession(t *testing.T) {
 		version string
 		odd     behaviour
 	}{{modern, raw(400, "text/plain", "no")}, {legacy, raw(400, "text/plain", "no")}, {legacy, relayed}} {
-		version := c.version
-		p := newPeer(t, version)
-		p.handle("odd", c.odd)
-		s := connect(t, p)
-		for range 4 {
-			if _, err := call(t.Context(), s, "odd"); err == nil {
-				t.Fatal("no error")
+		nettest.Virtual(t, func(t testing.TB) {
+			version := c.version
+			p := newPeer(t, version)
+			p.handle("odd", c.odd)
+			s := connect(t, p)
+			for range 4 {
+				if _, err := call(t.Context(), s, "odd"); err == nil {
+					t.Fatal("no error")
+				}
 			}
-		}
-		if version == modern {
-			eventually(t, "the server is probed", func() bool { return len(p.seen("server/discover")) == 2 })
-		}
-		select {
-		case <-s.Lost().Done():
-			t.Error("the session is lost")
-		case <-time.After(20 * time.Millisecond):
-		}
-		if n := len(p.seen("server/discover")); n > 2 {
-			t.Errorf("the server was probed %d times", n-1)
-		}
+			if version == modern {
+				eventually(t, "the server is probed", func() bool { return len(p.seen("server/discover")) == 2 })
+			}
+			select {
+			case <-s.Lost().Done():
+				t.Error("the session is lost")
+			case <-time.After(20 * time.Millisecond):
+			}
+			if n := len(p.seen("server/discover")); n > 2 {
+				t.Errorf("the server was probed %d times", n-1)
+			}
+		})
 	}
 }

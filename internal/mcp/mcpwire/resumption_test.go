@@ -60,33 +60,35 @@ func TestResumption_ResumesBrokenStream(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			p := newPeer(t, legacy)
-			p.handle("broken", events(primed))
-			p.handle(http.MethodGet, func(w http.ResponseWriter, r *request) {
-				c.gets(p, len(p.seen(http.MethodGet))-1)(w, r)
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, legacy)
+				p.handle("broken", events(primed))
+				p.handle(http.MethodGet, func(w http.ResponseWriter, r *request) {
+					c.gets(p, len(p.seen(http.MethodGet))-1)(w, r)
+				})
+				s := connect(t, p)
+				finish := startOtherCalls(t, p, s)
+				started := time.Now()
+				text, err := call(t.Context(), s, "broken")
+				checkOutcome(t, fault{text: c.text, kind: map[bool]failure.Kind{true: failure.KindMcpServerUnreachable}[c.text == ""], ran: true}, text, err)
+				if waited := time.Since(started); waited < 30*time.Millisecond {
+					t.Errorf("waited %s, less than the server's retry value", waited)
+				}
+				gets := p.seen(http.MethodGet)
+				if len(gets) == 0 || len(gets) > c.most {
+					t.Fatalf("resumed %d times", len(gets))
+				}
+				if got := gets[0].Header.Get("Last-Event-ID"); got != "e1" {
+					t.Errorf("resumed after %q", got)
+				}
+				if gets[0].Header.Get("Mcp-Session-Id") != "s1" {
+					t.Error("resumed outside its session")
+				}
+				finish()
+				if len(p.seen("broken")) != 1 || len(p.seen("initialize")) != 1 {
+					t.Error("the call was repeated, or the session replaced")
+				}
 			})
-			s := connect(t, p)
-			finish := startOtherCalls(t, p, s)
-			started := time.Now()
-			text, err := call(t.Context(), s, "broken")
-			checkOutcome(t, fault{text: c.text, kind: map[bool]failure.Kind{true: failure.KindMcpServerUnreachable}[c.text == ""], ran: true}, text, err)
-			if waited := time.Since(started); waited < 30*time.Millisecond {
-				t.Errorf("waited %s, less than the server's retry value", waited)
-			}
-			gets := p.seen(http.MethodGet)
-			if len(gets) == 0 || len(gets) > c.most {
-				t.Fatalf("resumed %d times", len(gets))
-			}
-			if got := gets[0].Header.Get("Last-Event-ID"); got != "e1" {
-				t.Errorf("resumed after %q", got)
-			}
-			if gets[0].Header.Get("Mcp-Session-Id") != "s1" {
-				t.Error("resumed outside its session")
-			}
-			finish()
-			if len(p.seen("broken")) != 1 || len(p.seen("initialize")) != 1 {
-				t.Error("the call was repeated, or the session replaced")
-			}
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -31,39 +32,41 @@ func TestRenewal_KeepsSessionDuringOutage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPeer(t, legacy)
-			s := connect(t, p)
-			neighbour := make(chan error, 1)
-			go func() { _, err := call(t.Context(), s, "slow"); neighbour <- err }()
-			eventually(t, "another call runs", func() bool { return len(p.seen("slow")) == 1 })
-			var asked atomic.Int32
-			refuses := func(w http.ResponseWriter, r *request) {
-				if int(asked.Add(1)) > c.answers {
-					respond(w, r, okResult)
-					return
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, legacy)
+				s := connect(t, p)
+				neighbour := make(chan error, 1)
+				go func() { _, err := call(t.Context(), s, "slow"); neighbour <- err }()
+				eventually(t, "another call runs", func() bool { return len(p.seen("slow")) == 1 })
+				var asked atomic.Int32
+				refuses := func(w http.ResponseWriter, r *request) {
+					if int(asked.Add(1)) > c.answers {
+						respond(w, r, okResult)
+						return
+					}
+					c.refuses(w, r)
 				}
-				c.refuses(w, r)
-			}
-			p.handle("echo", refuses)
-			p.handle("tools/list", refuses)
-			p.handle("initialize", c.opens)
-			for range 3 {
+				p.handle("echo", refuses)
+				p.handle("tools/list", refuses)
+				p.handle("initialize", c.opens)
+				for range 3 {
+					_, _ = call(t.Context(), s, "echo")
+				}
+				select {
+				case <-s.Lost().Done():
+					t.Error("the session is marked as lost")
+				case <-time.After(20 * time.Millisecond):
+				}
+				close(p.release)
+				if err := <-neighbour; err != nil {
+					t.Errorf("the other call: %v", err)
+				}
+				p.handle("echo", nil)
 				_, _ = call(t.Context(), s, "echo")
-			}
-			select {
-			case <-s.Lost().Done():
-				t.Error("the session is marked as lost")
-			case <-time.After(20 * time.Millisecond):
-			}
-			close(p.release)
-			if err := <-neighbour; err != nil {
-				t.Errorf("the other call: %v", err)
-			}
-			p.handle("echo", nil)
-			_, _ = call(t.Context(), s, "echo")
-			if calls := p.seen("echo"); calls[len(calls)-1].Header.Get("Mcp-Session-Id") != "s1" {
-				t.Error("the session was replaced")
-			}
+				if calls := p.seen("echo"); calls[len(calls)-1].Header.Get("Mcp-Session-Id") != "s1" {
+					t.Error("the session was replaced")
+				}
+			})
 		})
 	}
 }
