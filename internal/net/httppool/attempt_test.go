@@ -13,9 +13,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
+
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 func startTLS(t *testing.T, server *httptest.Server) *Transport {
@@ -43,30 +46,32 @@ func TestTransport_NeverResendsAfterLostConnection(t *testing.T) {
 // net/http pools a connection before it delivers a response without a body. If the request is cancelled between those
 // steps, net/http closes the connection, although the next request may have taken it.
 func TestTransport_CancellationSparesTheNextRequest(t *testing.T) {
-	var calls atomic.Int64
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) }))
-	defer server.Close()
-	pool := New(&http.Transport{DialContext: new(net.Dialer).DialContext, IdleConnTimeout: time.Minute})
-	defer pool.CloseIdleConnections()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	returned := make(chan struct{})
-	next := make(chan error, 1)
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{PutIdleConn: func(error) {
-		go func() { next <- post(pool, server.URL) }()
-		time.Sleep(50 * time.Millisecond) // lets it take the connection
-		cancel()
-		<-returned
-	}})
-	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL, strings.NewReader("call"))
-	_, err := pool.RoundTrip(request)
-	close(returned)
-	if !errors.Is(err, context.Canceled) {
-		t.Errorf("the cancelled request: %v", err)
-	}
-	if err := <-next; err != nil || calls.Load() != 2 {
-		t.Errorf("the next request: %v, after %d calls", err, calls.Load())
-	}
+	nettest.Virtual(t, func(t testing.TB) {
+		var calls atomic.Int64
+		server := nettest.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) }))
+		defer server.Close()
+		pool := New(&http.Transport{DialContext: nettest.Dialer(t), IdleConnTimeout: time.Minute})
+		defer pool.CloseIdleConnections()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		returned := make(chan struct{})
+		next := make(chan error, 1)
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{PutIdleConn: func(error) {
+			go func() { next <- post(pool, server.URL) }()
+			synctest.Wait() // until it has taken the connection
+			cancel()
+			<-returned
+		}})
+		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL, strings.NewReader("call"))
+		_, err := pool.RoundTrip(request)
+		close(returned)
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("the cancelled request: %v", err)
+		}
+		if err := <-next; err != nil || calls.Load() != 2 {
+			t.Errorf("the next request: %v, after %d calls", err, calls.Load())
+		}
+	})
 }
 
 func TestTransport_ResendsOnlyRefusedStreams(t *testing.T) {
