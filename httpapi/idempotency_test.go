@@ -11,11 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/httpapi"
-	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -25,7 +26,7 @@ func (n *twoNodes) start(input string) {
 	n.values["{run}"], n.values["{conversation}"] = id, id
 }
 
-// state returns what requests can change, once no Run is executing.
+// state returns what requests can change, once no Run is executing. It needs virtual time.
 func (n *twoNodes) state() (state string) {
 	running, err := n.runs.List(n.t.Context(), journal.Query{Status: journal.StatusRunning})
 	n.check(err)
@@ -45,15 +46,16 @@ func (n *twoNodes) state() (state string) {
 		n.connectionStates()
 }
 
-// connectionStates returns the states of the shop's connections. A connection reports that it is ready only a moment
-// after its first call, so any other state counts only if it lasts.
+// connectionStates returns the states of the shop's connections.
 func (n *twoNodes) connectionStates() string {
-	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		states := n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")#.state`)
-		if !states.Get(`#(!="ready")`).Exists() || time.Since(start) > 5*time.Second {
-			return states.Raw
-		}
-	}
+	awaitStatusReports()
+	return n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")#.state`).Raw
+}
+
+// awaitStatusReports lets virtual time pass until each connection has reported its state, which it does 20 ms after a change.
+func awaitStatusReports() {
+	time.Sleep(100 * time.Millisecond)
+	synctest.Wait()
 }
 
 // repeatCase describes how to call an operation so that it succeeds.
@@ -88,19 +90,17 @@ func repeatCases() map[string]repeatCase {
 	}
 	connect := func(n *twoNodes) {
 		n.must("GET /v1/specs/support/tools", "")
-		for start := time.Now(); ; time.Sleep(10 * time.Millisecond) { // a connection reports its state a moment later
-			found := n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")`)
-			if n.values["{connection}"] = found.Get("id").Str; found.Get("state").Str == "ready" {
-				return
-			} else if time.Since(start) > testenv.HangTimeout {
-				n.t.Fatalf("the connection is not ready: %s", found.Raw)
-			}
+		awaitStatusReports()
+		found := n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")`)
+		if found.Get("state").Str != "ready" {
+			n.t.Fatalf("the connection is not ready: %s", found.Raw)
 		}
+		n.values["{connection}"] = found.Get("id").Str
 	}
 	consent := set("{spec}", "sales", func(n *twoNodes) {
 		started := n.must("POST /v1/specs/sales/servers/crm/authorize", "{}")
 		request, _ := http.NewRequestWithContext(n.t.Context(), http.MethodGet, started.Get("page").Str, nil)
-		response, err := http.DefaultTransport.RoundTrip(request)
+		response, err := n.client.Transport.RoundTrip(request)
 		n.check(err)
 		defer response.Body.Close()
 		back, err := url.Parse(response.Header.Get("Location"))
@@ -194,7 +194,9 @@ func TestIdempotency_EveryOperationOnTwoNodes(t *testing.T) {
 				if !listed || !regexp.MustCompile("Idempotency-?Key").MatchString(operation.Get("parameters").Raw) {
 					t.Fatal("the operation needs an entry in repeatCases, and the parameter IdempotencyKey")
 				}
-				c.run(newTwoNodes(t), strings.ToUpper(method)+" "+path+c.query)
+				nettest.Virtual(t, func(t testing.TB) {
+					c.run(newTwoNodes(t), strings.ToUpper(method)+" "+path+c.query)
+				})
 			})
 		}
 	}

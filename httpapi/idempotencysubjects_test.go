@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 // generated matches the strings that a receipt may hold: IDs, digests, times, revisions and states.
@@ -40,29 +42,31 @@ func (n *twoNodes) countNotes(condition string) (count int) {
 func TestIdempotency_RepeatAfterDeletion(t *testing.T) {
 	t.Parallel()
 	const feedback, comment = "POST /v1/runs/{run}/feedback", `{"score":-1,"comment":"confidential"}`
-	n := newTwoNodes(t)
-	n.values["{schedule}"] = n.must("POST /v1/schedules", `{"spec":"support","input":"confidential","cron":"0 0 1 1 *"}`).Get("id").Str
-	for key, c := range map[string]struct{ route, body, deletion string }{
-		"feedback":     {feedback, comment, "DELETE /v1/runs/{run}/feedback"},
-		"conversation": {feedback, comment, "DELETE /v1/conversations/{run}"},
-		"title":        {"PUT /v1/conversations/{run}/title", `{"title":"confidential"}`, "DELETE /v1/runs/{run}"},
-		"schedule":     {"POST /v1/schedules/{schedule}/pause", "", "DELETE /v1/schedules/{schedule}"},
-		"memory":       {"PUT /v1/memory/support/confidential.md", "a", "DELETE /v1/memory/support/confidential.md"},
-	} {
-		n.start("hello")
-		first := n.must(c.route, c.body, "Idempotency-Key", key)
-		if again := n.send(1, "all", c.route, c.body, "Idempotency-Key", key); again.Raw != first.Raw {
-			t.Errorf("%s: the repeat got %s after %s", key, again.Raw, first.Raw)
+	nettest.Virtual(t, func(t testing.TB) {
+		n := newTwoNodes(t)
+		n.values["{schedule}"] = n.must("POST /v1/schedules", `{"spec":"support","input":"confidential","cron":"0 0 1 1 *"}`).Get("id").Str
+		for key, c := range map[string]struct{ route, body, deletion string }{
+			"feedback":     {feedback, comment, "DELETE /v1/runs/{run}/feedback"},
+			"conversation": {feedback, comment, "DELETE /v1/conversations/{run}"},
+			"title":        {"PUT /v1/conversations/{run}/title", `{"title":"confidential"}`, "DELETE /v1/runs/{run}"},
+			"schedule":     {"POST /v1/schedules/{schedule}/pause", "", "DELETE /v1/schedules/{schedule}"},
+			"memory":       {"PUT /v1/memory/support/confidential.md", "a", "DELETE /v1/memory/support/confidential.md"},
+		} {
+			n.start("hello")
+			first := n.must(c.route, c.body, "Idempotency-Key", key)
+			if again := n.send(1, "all", c.route, c.body, "Idempotency-Key", key); again.Raw != first.Raw {
+				t.Errorf("%s: the repeat got %s after %s", key, again.Raw, first.Raw)
+			}
+			n.must(c.deletion, "")
+			before := n.state()
+			if late := n.send(1, "all", c.route, c.body, "Idempotency-Key", key); late.status != http.StatusConflict || late.Get("error.code").Str != "already_executed" {
+				t.Errorf("%s: the late repeat got %d %s", key, late.status, late.Raw)
+			}
+			if after := n.state(); after != before || n.countNotes(`instr(value, 'confidential')`) > 0 {
+				t.Errorf("%s: a note has the deleted text, or the late repeat changed\n%s\nto\n%s", key, before, after)
+			}
 		}
-		n.must(c.deletion, "")
-		before := n.state()
-		if late := n.send(1, "all", c.route, c.body, "Idempotency-Key", key); late.status != http.StatusConflict || late.Get("error.code").Str != "already_executed" {
-			t.Errorf("%s: the late repeat got %d %s", key, late.status, late.Raw)
-		}
-		if after := n.state(); after != before || n.countNotes(`instr(value, 'confidential')`) > 0 {
-			t.Errorf("%s: a note has the deleted text, or the late repeat changed\n%s\nto\n%s", key, before, after)
-		}
-	}
+	})
 }
 
 func TestIdempotency_RepeatAfterAChangeSucceeds(t *testing.T) {
