@@ -28,16 +28,17 @@ func execSQL(t *testing.T, path, statements string) {
 // The scheduler calls Orphans twice a second and on each admission, so its cost must not grow with the
 // backlog.
 func TestOrphans_CostIsIndependentOfBacklog(t *testing.T) {
-	few, many := timeOrphans(t, 1000), timeOrphans(t, 20_000)
-	for name, took := range many {
-		if t.Logf("Orphans %s took %s, and %s with a large backlog", name, few[name], took); took > 10*few[name]+10*time.Millisecond {
-			t.Errorf("Orphans %s took %s, and %s with a large backlog", name, few[name], took)
+	few, many := measureOrphans(t, 1000), measureOrphans(t, 20_000)
+	for name, pages := range many {
+		t.Logf("Orphans %s read %d pages, and %d with a large backlog", name, few[name], pages)
+		if pages == 0 || pages > 2*few[name] { // a larger index has more levels
+			t.Errorf("the cost of Orphans %s grows with the backlog", name)
 		}
 	}
 }
 
-// timeOrphans measures Orphans when one tenant has the given number of queued Runs.
-func timeOrphans(t *testing.T, waiting int) map[string]time.Duration {
+// measureOrphans counts the pages that Orphans reads when one tenant has the given number of queued Runs.
+func measureOrphans(t *testing.T, waiting int) map[string]int {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	store := open(t, path)
 	execSQL(t, path, fmt.Sprintf(`INSERT INTO runs (run_id, tenant, principal, spec, version, status, reason, expires_at, owner, started_at, changed_at)
@@ -53,16 +54,22 @@ func timeOrphans(t *testing.T, waiting int) map[string]time.Duration {
 			}
 		}
 	}
-	took := map[string]time.Duration{}
-	for name, poll := range map[string]func(){"for all": orphans(100, 100), "for others": orphans(1, 4000, "flood")} {
-		took[name] = time.Hour
-		for range 5 {
-			began := time.Now()
-			poll()
-			took[name] = min(took[name], time.Since(began))
+	pagesRead := func() int {
+		pages, err := store.PagesRead(t.Context())
+		if err != nil {
+			t.Fatal(err)
 		}
+		return pages
 	}
-	return took
+	pagesRead() // so that all polls use one connection
+	cost := map[string]int{}
+	for name, poll := range map[string]func(){"for all": orphans(100, 100), "for others": orphans(1, 4000, "flood")} {
+		poll() // the first one also reads the schema
+		before := pagesRead()
+		poll()
+		cost[name] = pagesRead() - before
+	}
+	return cost
 }
 
 func TestOpen_MigratesSchema1(t *testing.T) {

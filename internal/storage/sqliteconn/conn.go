@@ -9,6 +9,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+
+	"modernc.org/sqlite"
 )
 
 // maxPrepared limits a connection's cache, in case a caller generates its SQL.
@@ -55,6 +57,7 @@ type (
 		driver.Pinger
 		driver.SessionResetter
 		driver.Validator
+		sqlite.DBStatus // lets a test count the pages that a query reads
 	}
 	statement interface {
 		driver.Stmt

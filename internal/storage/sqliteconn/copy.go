@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"runtime"
 
-	_ "modernc.org/sqlite" // the driver
-
 	"github.com/psych-systems/psych-go/internal/base/privatefile"
 )
 
