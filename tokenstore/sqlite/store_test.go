@@ -13,9 +13,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -152,41 +154,44 @@ func lock(t *testing.T, path string) (unlock func()) {
 }
 
 func TestStore_LockBlocksOnlyWritesUntilContextIsDone(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "tokens.db")
-	store := open(t, path)
-	version, err := store.Swap(t.Context(), grant, 0, []byte("one"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	unlock := lock(t, path)
-	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	waiting := make(chan error, 2)
-	for range 2 {
-		go func() {
-			_, err := store.Swap(short, grant, version, []byte("two"))
-			waiting <- err
-		}()
-	}
-	if got, err := store.Load(t.Context(), grant); err != nil || string(got.Value) != "one" {
-		t.Errorf("Load during a blocked write = %q, %v", got.Value, err)
-	}
-	for range 2 {
-		if err := <-waiting; !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, tokenstore.ErrAway) {
-			t.Errorf("a writer got %v", err)
+	testenv.Bubble(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "tokens.db")
+		store := open(t, path)
+		version, err := store.Swap(t.Context(), grant, 0, []byte("one"))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	// A write succeeds if the lock is released in time.
-	patient := make(chan error)
-	go func() {
-		_, err := store.Swap(t.Context(), grant, version, []byte("three"))
-		patient <- err
-	}()
-	time.Sleep(150 * time.Millisecond) // longer than SQLite's busy timeout, which uses the real clock
-	unlock()
-	if err := <-patient; err != nil {
-		t.Errorf("write after unlock: %v", err)
-	}
+		unlock := lock(t, path)
+		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		waiting := make(chan error, 2)
+		for range 2 {
+			go func() {
+				_, err := store.Swap(short, grant, version, []byte("two"))
+				waiting <- err
+			}()
+		}
+		synctest.Wait()
+		if got, err := store.Load(t.Context(), grant); err != nil || string(got.Value) != "one" {
+			t.Errorf("Load during a blocked write = %q, %v", got.Value, err)
+		}
+		for range 2 {
+			if err := <-waiting; !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, tokenstore.ErrAway) {
+				t.Errorf("a writer got %v", err)
+			}
+		}
+		// A write succeeds if the lock is released in time.
+		patient := make(chan error)
+		go func() {
+			_, err := store.Swap(t.Context(), grant, version, []byte("three"))
+			patient <- err
+		}()
+		synctest.Wait() // until SQLite's busy timeout has passed, and the write waits to retry
+		unlock()
+		if err := <-patient; err != nil {
+			t.Errorf("write after unlock: %v", err)
+		}
+	})
 }
 
 func TestSealedStore_WritesNoPlaintext(t *testing.T) {
