@@ -193,18 +193,18 @@ func (t *traces) run(ctx context.Context) {
 	defer close(t.done)
 	defer t.stop()
 	defer t.http.CloseIdleConnections()
-	for {
+	for ctx.Err() == nil {
 		select {
 		case segment := <-t.pending:
 			t.export(ctx, segment)
 		case <-t.closing:
-			for ctx.Err() == nil && len(t.pending) > 0 {
-				t.export(ctx, <-t.pending)
+			if len(t.pending) == 0 {
+				return
 			}
-			t.lost.Add(float64(len(t.pending)))
-			return
+			t.export(ctx, <-t.pending)
 		}
 	}
+	t.lost.Add(float64(len(t.pending))) // the flush has timed out
 }
 
 // export sends the spans of the given segment and of other pending segments, in as few requests as their size allows.

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
@@ -173,7 +175,8 @@ func TestTraces_CollectorOutageFailsNoRun(t *testing.T) {
 				if handler == nil {
 					collector.Close()
 				}
-				options := telemetry.Options{OTLP: collector.URL, Transport: nettest.Transport(t), Sample: 1}
+				core, logs := observer.New(zap.WarnLevel)
+				options := telemetry.Options{OTLP: collector.URL, Transport: nettest.Transport(t), Sample: 1, Logger: zap.New(core)}
 				p := newProcess(t, database(t), options, callingModel(t), nil)
 				completeRun := func() {
 					t.Helper()
@@ -192,11 +195,17 @@ func TestTraces_CollectorOutageFailsNoRun(t *testing.T) {
 					t.Error("the lost traces were not counted")
 				}
 
-				completeRun() // so that an export is in flight during the shutdown
+				// At the shutdown, the export of one Run is in flight, and that of another is queued.
+				completeRun()
+				synctest.Wait()
+				completeRun()
 				start := time.Now()
 				p.shutdown()
 				if took := time.Since(start); took.Round(time.Second) > flushTimeout {
 					t.Errorf("shutdown took %v", took)
+				}
+				if logs.Len() != 1 || logs.All()[0].Message != "trace export failed" {
+					t.Errorf("want one warning about the export, got %v", logs.All())
 				}
 			})
 		})
