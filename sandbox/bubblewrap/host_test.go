@@ -104,13 +104,27 @@ func TestRun_DoesNotHangOnOpenOutputPipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(directory, "bwrap")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\nsleep 30 3>&- 5>&- &\nexit 1\n"), 0o755); err != nil {
+	// The background process holds the pipe until the test removes the script.
+	const script = `#!/bin/sh
+sh -c 'while [ -e "$0" ]; do sleep 1; done' "$0" 3>&- 5>&- &
+exit 1
+`
+	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	_, err = bubblewrap.New(bubblewrap.Options{Bwrap: path}).Run(t.Context(), sandbox.Program{}, func(sandbox.Call) {})
-	if took := time.Since(began); failure.KindOf(err) != failure.KindInternal || took > 15*time.Second {
-		t.Errorf("after %v: %v", took, err)
+	in := bubblewrap.New(bubblewrap.Options{Bwrap: path, Limits: sandbox.Limits{Wall: time.Hour}})
+	returned := make(chan error, 1)
+	go func() {
+		_, err := in.Run(t.Context(), sandbox.Program{}, func(sandbox.Call) {})
+		returned <- err
+	}()
+	select {
+	case err := <-returned:
+		if failure.KindOf(err) != failure.KindInternal {
+			t.Errorf("got %v, want an internal failure", err)
+		}
+	case <-time.After(testenv.HangTimeout):
+		t.Error("Run is still waiting for the pipe")
 	}
 }
 
