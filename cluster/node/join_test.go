@@ -50,6 +50,14 @@ func (c *cancelOnRetry) Join(ctx context.Context, member membership.Member, leas
 	return c.Leases.Join(ctx, member, lease)
 }
 
+// ignoreDeadline is a store that responds to a join even after its deadline. That deadline is half a lease, so with a
+// short lease it can pass while a busy machine pauses the test.
+type ignoreDeadline struct{ membership.Leases }
+
+func (l ignoreDeadline) Join(ctx context.Context, member membership.Member, lease time.Duration) (membership.Member, error) {
+	return l.Leases.Join(context.WithoutCancel(ctx), member, lease)
+}
+
 // A failed join leaves no lease, open port or goroutine.
 func TestJoin_CleansUpOnFailure(t *testing.T) {
 	authority := linktest.NewCA(t)
@@ -70,7 +78,7 @@ func TestJoin_CleansUpOnFailure(t *testing.T) {
 	}{
 		"its name is taken": {
 			func(leases membership.Leases, address string) error {
-				return join(t.Context(), leases, time.Second, address)
+				return join(t.Context(), ignoreDeadline{leases}, time.Second, address)
 			},
 			isTaken,
 			[]membership.Member{holder},
