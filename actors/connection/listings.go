@@ -31,6 +31,8 @@ type listings struct {
 
 type relayed struct {
 	asked supervise.Asked
+	// slot is the name of the request's slot.
+	slot string
 	// lostAt is when the connection stops expecting the catalog's response. Without it, one lost message would keep the
 	// connection open forever.
 	lostAt time.Time
@@ -76,7 +78,7 @@ func (c *connection) relay(ctx actor.Context, e forwardCatalogue) {
 	if deadline := request.GetDeadlineUnixMs(); deadline > 0 {
 		lostAt = time.UnixMilli(deadline).Add(time.Second)
 	}
-	c.listings.relayed[request.GetRequestId()] = relayed{e.asked, lostAt, c.slot(e.slot).holder.current.Load()}
+	c.listings.relayed[request.GetRequestId()] = relayed{e.asked, e.slot, lostAt, c.slot(e.slot).holder.current.Load()}
 	ctx.Request(c.catalog(ctx, e.slot), request)
 }
 
@@ -84,6 +86,7 @@ func (c *connection) relay(ctx actor.Context, e forwardCatalogue) {
 func (c *connection) onCatalogue(ctx actor.Context, response *messages.Catalogue) {
 	if request, pending := c.listings.relayed[response.GetRequestId()]; pending {
 		delete(c.listings.relayed, response.GetRequestId())
+		c.machine.onListed(request.slot, time.Now())
 		if response.GetFailure() != nil && c.listAgain(ctx, request) {
 			return
 		}

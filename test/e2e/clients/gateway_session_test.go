@@ -3,6 +3,7 @@ package clients_test
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 
 const ping = `{"jsonrpc":"2.0","id":0,"method":"ping"}`
 
-func sessionServer(t *testing.T) (*mcptest.Server, spec.Server) {
+func sessionServer(t testing.TB) (*mcptest.Server, spec.Server) {
 	server := mcptest.NewServer(t, mcptest.Legacy(gatewayOlder), mcptest.Tools(harness.Tool("session", func(call mcptest.Call) mcptest.Result {
 		return mcptest.Text(call.Header.Get("Mcp-Session-Id"))
 	})))
@@ -26,7 +27,7 @@ func sessionServer(t *testing.T) (*mcptest.Server, spec.Server) {
 
 func (c *client) upstreamSession() string { return c.text("s__session") }
 
-func awaitClosed(t *testing.T, server *mcptest.Server, session string) {
+func awaitClosed(t testing.TB, server *mcptest.Server, session string) {
 	harness.WaitUntil(t, "the upstream session is closed", func() bool {
 		return slices.ContainsFunc(server.Requests(mcptest.Any), func(r mcptest.Request) bool {
 			return r.HTTPMethod == http.MethodDelete && r.Session() == session
@@ -85,23 +86,35 @@ func TestSession_SharedByIndependentProcesses(t *testing.T) {
 
 func TestSession_ExpiresWhenIdle(t *testing.T) {
 	t.Parallel()
-	server, upstream := sessionServer(t)
-	runtime := newRuntime(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{IdleClose: time.Second}})
-	c := connect(t, gatewayServe(t, upstream, runtime)+"a", "ann", gatewayOlder)
-	// On a loaded machine, so short a timeout can also interrupt the listing of tools.
-	current := func() (id string) {
-		harness.WaitUntil(t, "a call succeeds", func() bool {
-			result := c.call("s__session", "{}").Get("result")
-			id = result.Get("content.0.text").Str
-			return id != "" && !result.Get("isError").Bool()
-		})
-		return id
-	}
-	id := current()
-	awaitClosed(t, server, id)
-	if current() == id {
-		t.Error("the expired session was reused")
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		server, upstream := sessionServer(t)
+		runtime := newRuntime(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{IdleClose: time.Second}})
+		c := connect(t, gatewayServe(t, upstream, runtime)+"a", "ann", gatewayOlder)
+		id := c.upstreamSession()
+		awaitClosed(t, server, id)
+		if c.upstreamSession() == id {
+			t.Error("the expired session was reused")
+		}
+	})
+}
+
+func TestSession_IsNotIdleWhileItListsTools(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		server, upstream := sessionServer(t)
+		server.On("tools/list", mcptest.Delay(3500*time.Millisecond))
+		runtime := newRuntime(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{IdleClose: time.Second}})
+		c := connect(t, gatewayServe(t, upstream, runtime)+"a", "ann", gatewayOlder)
+		if listed := c.request("tools/list", ""); !strings.Contains(listed.Get("result").Raw, "s__session") {
+			t.Fatalf("the listing returned %s", listed.Raw)
+		}
+		time.Sleep(900 * time.Millisecond) // the idle time starts at the end of the listing
+		id := c.upstreamSession()
+		if sessions := len(server.Requests("initialize")); sessions != 1 {
+			t.Errorf("a listing and a call opened %d sessions", sessions)
+		}
+		awaitClosed(t, server, id)
+	})
 }
 
 func TestSession_IsPerClientWithPostgreSQL(t *testing.T) {
