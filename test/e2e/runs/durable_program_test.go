@@ -219,12 +219,12 @@ func catchingProgram(call string, tool ...string) string {
 func TestProgram_ReportsUnreachableServer(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
+	// A call that is sent on an idle connection just as the server closes it has an unknown outcome, so leave none open.
+	server.On(mcptest.Any, mcptest.Header("Connection", "close"))
 	runtime := newDurableRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", "import time\nawait lookup()\n"+catchingProgram("crm__read()"))), harness.Say("done"))), func(o *psych.Options) {
 		withSandbox(t)(o)
 		o.Tools = []psych.HostTool{psych.NewTool("lookup", "Stop it.", func(context.Context, messages.Scope, struct{}) (string, error) {
 			server.Stop()
-			// Until the client has noticed that its idle connection is closed, it may send the call there, which is then unknown.
-			time.Sleep(time.Second)
 			return "", nil
 		}).ReadOnly()}
 	})
@@ -381,17 +381,18 @@ func TestProgram_LargeResultIsReadInParts(t *testing.T) {
 func TestProgram_UnawaitedCallsGetOutcome(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
-	server := mcptest.NewServer(t, mcptest.Tools(
-		harness.Tool("slow", func(mcptest.Call) mcptest.Result { time.Sleep(time.Second); return mcptest.Text("slow") }),
-		mcptest.Tool{Name: "never", Annotations: `{"readOnlyHint":true}`, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
-			<-ctx.Done()
-			return mcptest.Text("never")
-		}},
-	))
+	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("slow", nil), harness.Tool("never", nil), harness.Tool("last", nil)))
+	// The program exits when its last call returns, which is only after the other two have reached the server.
+	slowArrived, neverArrived := make(chan struct{}), make(chan struct{})
+	exiting := make(chan struct{})
+	announceExit := mcptest.Do("announcing the exit", func(*mcptest.Exchange) { close(exiting) })
+	server.On(mcptest.CallOf("last"), mcptest.Until(slowArrived).Then(mcptest.Until(neverArrived), announceExit))
+	server.On(mcptest.CallOf("slow"), mcptest.Tell(slowArrived).Then(mcptest.Until(exiting), mcptest.Delay(500*time.Millisecond)))
+	server.On(mcptest.CallOf("never"), mcptest.Tell(neverArrived).Then(mcptest.Hang()))
 	runtime := newDurableRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
 asyncio.create_task(crm__slow())
 asyncio.create_task(crm__never())
-await asyncio.sleep(0.5)`)), harness.Say("done"))), withSandbox(t))
+await asyncio.create_task(crm__last())`)), harness.Say("done"))), withSandbox(t))
 	_, finished, records := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server)))
 	_, ended := nestedCalls(records, "p")
 	if finished.Outcome != journal.OutcomeOK || ended["p/1"].Outcome != journal.OutcomeOK || ended["p/2"].Outcome != journal.OutcomeUnknown {

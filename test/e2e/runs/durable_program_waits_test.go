@@ -171,7 +171,8 @@ func TestProgram_SendsExactlyTheApprovedArguments(t *testing.T) {
 import os, random
 members = ",".join('"k%d":0' % n for n in random.sample(range(20), 20))
 os.write(3, b'{"call":1,"name":"crm__pay","arguments":{%s}}\n' % members.encode())
-await asyncio.sleep(2)`)), harness.Say("done"))), withSandbox(t))
+if b'"answer"' not in os.read(3, 1000):  # the call is held for approval
+    await asyncio.Event().wait()`)), harness.Say("done"))), withSandbox(t))
 	}
 	id, waits := startSuspended(t, begin(), harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server)))
 	if err := psych.NewRuns(store).Approve(t.Context(), id, "", "bob"); err != nil {
