@@ -11,12 +11,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -32,8 +32,8 @@ const Help = `/attach FILE     attach an image or file to the next message
 /exit            leave when the agent has finished; Ctrl-D also works
 Ctrl-C stops a response and drops the queued messages.`
 
-// cancelTimeout limits the wait for a cancelled Run to finish.
-const cancelTimeout = 10 * time.Second
+// cancelTimeout limits the wait for a cancelled Run to finish. The Run may first wait for a write that it has sent.
+const cancelTimeout = 2 * toolcall.WriteGrace
 
 // Session is one conversation. Its runtime needs a durable store, because approvals suspend a Run.
 type Session struct {

@@ -48,16 +48,24 @@ func TestChat_SteeringEndsThePromptOfAQuestion(t *testing.T) {
 func TestChat_ReportsAWriteThatFinishesAfterCtrlC(t *testing.T) {
 	t.Parallel()
 	shop := harness.NewLedger(t)
-	reached := make(chan struct{})
-	shop.On(mcptest.CallOf("write"), mcptest.Tell(reached).Then(mcptest.Delay(3*time.Second)))
-	model := mcptest.NewModel(t, call("shop__write", "{}"))
+	// The Run cancels a read immediately, which shows the server that Ctrl-C has taken effect. The write finishes only then,
+	// after a delay in which a chat that does not wait for it would already report the stop.
+	reached, stopped := make(chan struct{}), make(chan struct{})
+	noteStop := mcptest.Do("until it is cancelled", func(x *mcptest.Exchange) {
+		<-x.Context().Done()
+		close(stopped)
+	})
+	shop.On(mcptest.CallOf("read"), mcptest.Tell(reached).Then(noteStop))
+	shop.On(mcptest.CallOf("write"), mcptest.Tell(reached).Then(mcptest.Until(stopped), mcptest.Delay(500*time.Millisecond)))
+	model := mcptest.NewModel(t, call("shop__write", "{}").And(mcptest.ModelCall{Name: "shop__read", Arguments: "{}"}))
 	const settings = "egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\napprovals: {selectors: []}\n"
 	p := newProject(t, map[string]string{
-		"agent.yaml":   fmt.Sprintf("{name: a, model: m, mcp_servers: [{name: shop, url: %q}]}", shop.URL()),
+		"agent.yaml":   fmt.Sprintf("{name: a, model: m, call_order: none, mcp_servers: [{name: shop, url: %q}]}", shop.URL()),
 		"runtime.yaml": settings + fmt.Sprintf("model: {api: openai, base_url: %q}", model.URL()),
 	})
 	s := p.onTerminal("chat")
 	s.answer(idlePrompt, "first")
+	<-reached
 	<-reached
 	s.press(ctrlC)
 	s.answer(`\(shop__write had been sent, and has finished\)\n\(stopped\)`+idlePrompt, "/exit")

@@ -198,12 +198,15 @@ func TestStop_LetsTheWriteOfAProgramFinish(t *testing.T) {
 	}
 	t.Parallel()
 	s := newTill(t, true).declareWrites()
-	reached := make(chan struct{})
-	s.server.On(mcptest.CallOf("refund"), mcptest.Tell(reached).Then(mcptest.Delay(500*time.Millisecond)).Once())
+	reached, cancelled := make(chan struct{}), make(chan struct{})
+	// The delay gives a wrong cancellation of the write time to arrive.
+	s.server.On(mcptest.CallOf("refund"), mcptest.Tell(reached).Then(mcptest.Until(cancelled), mcptest.Delay(500*time.Millisecond)).Once())
 	n := s.start(psych.Options{Store: harness.NewStore(t)})
 	run := must(n.runtime.Start(t.Context(), harness.Acme, s.version, inTurns(viaProgram(sameRefund, refundOf(8)))))(t)
 	<-reached
 	run.Cancel()
+	harness.WaitUntil(t, "the cancellation is recorded", func() bool { return len(entries[journal.CancelRequested](n, run.ID())) > 0 })
+	close(cancelled)
 	n.awaitAborted(run)
 	if got := n.refundOutcomes(run.ID()); !slices.Equal(got, []journal.Outcome{journal.OutcomeOK}) {
 		t.Errorf("the refunds have the outcomes %v", got)
