@@ -11,7 +11,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -418,18 +420,20 @@ func TestClose_DeletesSessions(t *testing.T) {
 
 func TestClose_RespectsContextDeadline(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
-	server.On(mcptest.Delete, mcptest.Hang())
-	runtime, err := psych.New(psych.Options{MCP: &psych.MCP{}, Egress: harness.Loopback})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := runtime.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
+		server.On(mcptest.Delete, mcptest.Hang())
+		options := psych.Options{MCP: &psych.MCP{}, Egress: harness.Loopback}
+		runtime, err := psych.New(testhook.With(options, testhook.Settings{Dial: nettest.Dialer(t)}))
+		check(t, err)
+		_, err = runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()})
+		check(t, err)
+
+		const timeout = 50 * time.Millisecond
+		start := time.Now()
+		err = runtime.Close(harness.Timeout(t, timeout))
+		if took := time.Since(start); !errors.Is(err, context.DeadlineExceeded) || took != timeout {
+			t.Errorf("got %v after %v", err, took)
+		}
+	})
 }
