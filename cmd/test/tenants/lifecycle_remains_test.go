@@ -19,6 +19,7 @@ func TestErase_NewerProcessFinishesAnOlderOnesErasure(t *testing.T) {
 		t, kinds := s.t, []string{"memory", "schedules", "feedback", "totals of rules", "counted calls", "usage of users"}
 		s.runtime = harness.Start(t, psych.Options{Store: s.journal, Model: harness.ByInput(), Lease: 5 * time.Minute})
 		returned := psych.Scope{Tenant: "acme", Principal: "cho"}
+		erasedEarly := psych.Scope{Tenant: "acme", Principal: "dan"}
 		// This is all that remains of an erasure by release 0.3.0, which knows none of these kinds.
 		erase := func(scope psych.Scope) {
 			s.writeAdmin(journal.AuditRecord{Action: "principal.erase", Tenant: scope.Tenant, Target: scope.Principal, Detail: "finished"},
@@ -27,16 +28,17 @@ func TestErase_NewerProcessFinishesAnOlderOnesErasure(t *testing.T) {
 		erase(returned)
 		time.Sleep(10 * time.Millisecond) // the store rounds times
 		for _, kind := range kinds {
-			for _, scope := range []psych.Scope{lifecycleAnn, bob, returned} {
+			for _, scope := range []psych.Scope{lifecycleAnn, bob, returned, erasedEarly} {
 				samples[kind].write(s, scope)
 			}
 		}
 		time.Sleep(10 * time.Millisecond)
+		erase(erasedEarly)
 		ctx, stop := context.WithCancel(t.Context())
 		served := make(chan error)
 		go func() { served <- s.runtime.Serve(ctx) }()
-		time.Sleep(time.Second) // the first check finds only the user who has returned
-		erase(lifecycleAnn)
+		harness.WaitUntil(t, "the first check has listed the erasures", func() bool { return !samples["memory"].exists(s, erasedEarly) })
+		erase(lifecycleAnn) // only a later check can find this one
 		for _, kind := range kinds {
 			harness.Eventually(t, "the erased user loses "+kind, func() bool { return !samples[kind].exists(s, lifecycleAnn) })
 			if !samples[kind].exists(s, bob) || !samples[kind].exists(s, returned) {

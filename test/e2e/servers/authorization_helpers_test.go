@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -74,10 +73,12 @@ func grantOf(t testing.TB, runtime *psych.Runtime, tenant string) psych.Grant {
 	t.Helper()
 	connections, err := runtime.Connections(t.Context(), tenant)
 	// The connection that obtained a consent closes shortly after its successor opens.
-	for deadline := time.Now().Add(5 * time.Second); len(connections) > 1 && time.Now().Before(deadline); {
-		time.Sleep(5 * time.Millisecond)
-		connections, err = runtime.Connections(t.Context(), tenant)
-	}
+	harness.Eventually(t, "the tenant has at most one connection", func() bool {
+		if len(connections) > 1 {
+			connections, err = runtime.Connections(t.Context(), tenant)
+		}
+		return len(connections) <= 1
+	})
 	if err != nil || len(connections) != 1 || connections[0].Grant == nil {
 		return psych.Grant{}
 	}
