@@ -15,13 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
 const metadata = `"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}`
 
 // request returns a valid request of revision 2026-07-28.
-func request(t *testing.T, s *mcptest.Server, method, params string) *http.Request {
+func request(t testing.TB, s *mcptest.Server, method, params string) *http.Request {
 	t.Helper()
 	body := fmt.Sprintf(`{"jsonrpc":"2.0","id":7,"method":%q,"params":{%s"_meta":{%s}}}`, method, params, metadata)
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL(), strings.NewReader(body))
@@ -35,7 +36,7 @@ func request(t *testing.T, s *mcptest.Server, method, params string) *http.Reque
 	return r
 }
 
-func callRequest(t *testing.T, s *mcptest.Server, tool string) *http.Request {
+func callRequest(t testing.TB, s *mcptest.Server, tool string) *http.Request {
 	t.Helper()
 	r := request(t, s, "tools/call", fmt.Sprintf(`"name":%q,`, tool))
 	r.Header.Set("Mcp-Name", tool)
@@ -222,14 +223,20 @@ func TestFaults_AffectOnlyOneRequest(t *testing.T) {
 			t.Errorf("two faults are named %q", stall)
 		}
 		names[stall.String()] = true
-		s.On(mcptest.CallOf("bad"), stall)
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		if got := send(client, callRequest(t, s, "bad").WithContext(ctx)); !errors.Is(got.err, context.DeadlineExceeded) {
-			t.Errorf("%s ended: %+v", stall, got)
-		}
-		cancel()
+		nettest.Virtual(t, func(t testing.TB) { expectTimeout(t, stall) })
 	}
 	t.Log(len(names), "faults")
+}
+
+func expectTimeout(t testing.TB, stall mcptest.Behaviour) {
+	s := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "bad"}))
+	s.On(mcptest.CallOf("bad"), stall)
+	client := &http.Client{Transport: nettest.Transport(t)}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if got := send(client, callRequest(t, s, "bad").WithContext(ctx)); !errors.Is(got.err, context.DeadlineExceeded) {
+		t.Errorf("%s ended: %+v", stall, got)
+	}
 }
 
 func TestCloseIdle_ClosesKeepAliveConnection(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -80,13 +79,16 @@ func TestRefuseStream_ResetsOnlyItsOwnStream(t *testing.T) {
 	if got := send(client, callRequest(t, s, "run")); got.status != 200 { // both share its connection
 		t.Fatalf("an ordinary call ended %+v", got)
 	}
-	later := make(chan struct{})
+	later, repeated := make(chan struct{}), make(chan struct{})
 	s.On(mcptest.CallOf("run"), mcptest.Do("the later one first", func(*mcptest.Exchange) { <-later }).Then(mcptest.RefuseStream()).Once())
-	s.On(mcptest.CallOf("wait"), mcptest.Do("it has come", func(*mcptest.Exchange) { close(later) }).Then(mcptest.Delay(time.Second), mcptest.Ordinary()).Once())
+	s.On(mcptest.CallOf("wait"), mcptest.Do("it has come", func(*mcptest.Exchange) { close(later) }).Then(mcptest.Until(repeated), mcptest.Ordinary()).Once())
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 	defer cancel()
-	refused := make(chan received)
-	go func() { refused <- send(client, callRequest(t, s, "run").WithContext(ctx)) }()
+	refused := make(chan received, 1)
+	go func() {
+		refused <- send(client, callRequest(t, s, "run").WithContext(ctx))
+		close(repeated)
+	}()
 	s.WaitFor(mcptest.CallOf("run"), 2)
 	if got := send(client, callRequest(t, s, "wait").WithContext(ctx)); got.err != nil {
 		t.Errorf("the later request ended %+v", got)

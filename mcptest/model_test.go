@@ -12,6 +12,7 @@ import (
 	"github.com/openai/openai-go/v3"
 	"github.com/openai/openai-go/v3/option"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -107,15 +108,18 @@ func TestModel_HoldsAndStallsResponses(t *testing.T) {
 	if got, err := ask(t, m, openai.UserMessage("Hi")); err != nil || got.Choices[0].Message.Content != "late" {
 		t.Errorf("got %+v (%v)", got.Choices, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 	defer cancel()
 	service := openai.NewChatCompletionService(option.WithBaseURL(m.URL()), option.WithHTTPClient(newClient(t, "")), option.WithMaxRetries(0))
 	stream := service.NewStreaming(ctx, openai.ChatCompletionNewParams{Model: "m", Messages: []openai.ChatCompletionMessageParamUnion{openai.UserMessage("Hi")}})
 	pieces := 0
 	for stream.Next() {
 		pieces++
+		if pieces == 2 {
+			time.AfterFunc(50*time.Millisecond, cancel) // a stream that does not stall would continue meanwhile
+		}
 	}
-	if pieces != 2 || !errors.Is(stream.Err(), context.DeadlineExceeded) {
+	if pieces != 2 || !errors.Is(stream.Err(), context.Canceled) {
 		t.Errorf("%d pieces, then %v", pieces, stream.Err())
 	}
 	if got, err := ask(t, m, openai.UserMessage("Hi")); err != nil || got.Choices[0].Message.Content != "raw" {
