@@ -37,7 +37,7 @@ func TestErase_NewerProcessFinishesAnOlderOnesErasure(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		served := make(chan error)
 		go func() { served <- s.runtime.Serve(ctx) }()
-		harness.WaitUntil(t, "the first check has listed the erasures", func() bool { return !samples["memory"].exists(s, erasedEarly) })
+		harness.WaitUntil(t, "a check has listed the earlier erasures", func() bool { return !samples["memory"].exists(s, erasedEarly) })
 		erase(lifecycleAnn) // only a later check can find this one
 		for _, kind := range kinds {
 			harness.Eventually(t, "the erased user loses "+kind, func() bool { return !samples[kind].exists(s, lifecycleAnn) })
