@@ -20,6 +20,7 @@ func TestPrograms_OfTheLastReleaseStillBuild(t *testing.T) {
 	testenv.Heavy(t, "builds another module")
 	t.Parallel()
 	testenv.DependOnSources("faults", "mcptest", "psychtest")
+	testenv.DownloadModules(t)
 	released := testenv.ReleasedSource(t, testenv.LastRelease)
 	module := t.TempDir()
 	copyExamples(t, released, module)
@@ -35,6 +36,7 @@ func TestPrograms_OfTheLastReleaseStillBuild(t *testing.T) {
 		command := exec.CommandContext(t.Context(), "go", args...)
 		command.Dir = module
 		command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK="+filepath.Join(module, "go.work"))
+		command.Env = append(command.Env, testenv.GoOffline()...)
 		output, err := command.CombinedOutput()
 		if err != nil {
 			t.Fatalf("go %s: %v\n%s", args[0], err, output)

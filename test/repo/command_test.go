@@ -26,7 +26,7 @@ func TestDocs_ExtendedCommandRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	out := run(t, dir, "set -e\nexport GOFLAGS=\"$(go env GOFLAGS) -ldflags=-s\"\n"+strings.Join(harness.Fenced(guide, "sh"), ""))
+	out := runOffline(t, dir, "set -e\nexport GOFLAGS=\"$(go env GOFLAGS) -ldflags=-s\"\n"+strings.Join(harness.Fenced(guide, "sh"), ""))
 	// Only durations differ between executions.
 	varying := regexp.MustCompile(`\d+(\.\d+)? ?m?s\b|[ \t]+`)
 	checkExcerpt(t, varying.ReplaceAllString(harness.Fenced(guide, "text")[0], ""), varying.ReplaceAllString(out, ""))

@@ -49,6 +49,12 @@ func run(t testing.TB, dir, command string) string {
 	return out.String()
 }
 
+// runOffline is like [run], but the go command cannot download modules.
+func runOffline(t testing.TB, dir, command string) string {
+	t.Helper()
+	return run(t, dir, "export "+strings.Join(testenv.GoOffline(), " ")+"\n"+command)
+}
+
 // pages returns the text of every documentation page, by path.
 func pages(t *testing.T) map[string]string {
 	all := map[string]string{}
@@ -168,11 +174,12 @@ func main() { embed(context.Background(), context.Background(), "", secret.Text{
 func embed(t *testing.T, source string) string {
 	t.Helper()
 	dir := newModule(t, source)
-	run(t, dir, "go vet ./...")
+	runOffline(t, dir, "go vet ./...")
 	return dir
 }
 
 // newModule creates a module outside the checkout, adding the dependency as the guide describes, and returns its directory.
+// It first downloads what the module needs, so run further go commands with [runOffline].
 func newModule(t *testing.T, source string) string {
 	t.Helper()
 	testenv.Heavy(t, "builds another module")
@@ -180,14 +187,15 @@ func newModule(t *testing.T, source string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	testenv.DownloadModulesFor(t, root, source)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, dir, "go mod init example.com/embedding && cp "+shellQuote(filepath.Join(root, "go.sum"))+" .")
+	runOffline(t, dir, "go mod init example.com/embedding && cp "+shellQuote(filepath.Join(root, "go.sum"))+" .")
 	for _, command := range commands(harness.ReadFile(t, "docs/guides/embedding.md")) {
 		if strings.HasPrefix(command, "go mod ") {
-			run(t, dir, strings.ReplaceAll(command, "../psych-go", shellQuote(root)))
+			runOffline(t, dir, strings.ReplaceAll(command, "../psych-go", shellQuote(root)))
 		}
 	}
 	return dir

@@ -68,7 +68,7 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")
 	dir := newModule(t, source)
 	testfail.On(t, os.WriteFile(filepath.Join(dir, "egress.go"), []byte(loopbackEgress), 0o600))
-	run(t, dir, "go mod tidy && go build -ldflags=-s -o worker .")
+	runOffline(t, dir, "go mod tidy && go build -ldflags=-s -o worker .")
 
 	worker := "OPENAI_API_KEY=test PSYCH_SECRET__acme__ann__shop=anns-token ./worker 2>log"
 	if out, want := run(t, dir, worker), harness.Fenced(guide, "text")[0]; out != want {
@@ -83,7 +83,7 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 }
 
 // The guide's commands fetch this repository's last commit over a file URL, with a git configuration and a module cache
-// of their own.
+// of their own. The usual module cache serves as their only proxy.
 func TestDocs_GoGetFromGitURL(t *testing.T) {
 	testenv.Heavy(t, "clones the repository")
 	t.Parallel()
@@ -95,11 +95,12 @@ func TestDocs_GoGetFromGitURL(t *testing.T) {
 	if strings.TrimSpace(run(t, ".", "git rev-parse --is-shallow-repository")) == "true" {
 		t.Skip("the go command needs the repository's history")
 	}
+	testenv.DownloadModulesFor(t, testenv.ReleasedSource(t, "HEAD"), fmt.Sprintf("package main\nimport _ %q\n", module))
 	steps := harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "sh git")[0]
 	steps = mustReplace(t, steps, "https://git.example.com/you/psych-go.git", (&url.URL{Scheme: "file", Path: root}).String())
 	steps = mustReplace(t, steps, "@main", "@HEAD")
 	script := fmt.Sprintf(`set -e
-export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" GOSUMDB=off
+export GOPROXY="file://$(go env GOMODCACHE)/cache/download" GOSUMDB=off
 export GOMODCACHE=$PWD/cache GOFLAGS=-modcacherw GIT_CONFIG_GLOBAL=$PWD/gitconfig GIT_ALLOW_PROTOCOL=file
 git config --global safe.directory '*' # in a container, the checkout may belong to another user
 mkdir shop && cd shop && go mod init example.com/shop
@@ -123,7 +124,7 @@ func TestDocs_SmallestEmbeddingRuns(t *testing.T) {
 	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")
 	dir := newModule(t, source)
 	testfail.On(t, os.WriteFile(filepath.Join(dir, "egress.go"), []byte(loopbackEgress), 0o600))
-	if out := run(t, dir, "OPENAI_API_KEY=test go run -ldflags=-s ."); out != answer+"\n" {
+	if out := runOffline(t, dir, "OPENAI_API_KEY=test go run -ldflags=-s ."); out != answer+"\n" {
 		t.Errorf("printed %q, want %q", out, answer)
 	}
 	if calls := shop.Requests("tools/call"); len(calls) != 1 {
