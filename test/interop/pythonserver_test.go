@@ -201,17 +201,20 @@ func TestPythonReferenceServers_RunInSandbox(t *testing.T) {
 	git.expect(t, `s__git_create_branch {"repo_path":"/repo","branch_name":"b"}`, journal.OutcomeError, "could not be obtained") // the mount is read-only
 }
 
-// The entry is the one in the server's README. uv takes the packages from its cache, which the installation filled.
+// The entry is the one in the server's README. Its further arguments make uvx install the server from downloaded wheels.
+// UV_OFFLINE would have no effect here, because a launcher does not inherit the runtime's environment.
 func TestInit_ImportsEntryThatUsesUVX(t *testing.T) {
 	t.Parallel()
-	pythonEnv(t, "mcp1")
-	directory, uv := t.TempDir(), venv.UV(t)
+	uv := venv.UV(t)
+	wheels := venv.Wheels(t, pythonFile("mcp1.txt"))
+	directory := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(directory, "mcp.json"), fmt.Appendf(nil, `{"mcpServers":{"time":{
-		"command":"uvx", "args":["--python","/usr/bin/python3","--constraints",%q,"mcp-server-time"]}}}`, pythonFile("mcp1.txt")), 0o600))
+		"command":"uvx", "args":["--python","/usr/bin/python3","--no-config","--offline","--no-index",
+		"--find-links",%q,"--cache-dir",%q,"mcp-server-time"]}}}`, wheels, t.TempDir()), 0o600))
 	var output []byte
 	for _, arguments := range []string{"init --from mcp.json", "probe stdio:time --config runtime.yaml"} {
 		command := exec.CommandContext(t.Context(), testenv.RuntimeBinary(t), strings.Fields(arguments)...)
-		command.Dir, command.Env = directory, append(os.Environ(), "UV_OFFLINE=1", "PATH="+filepath.Dir(uv)+":"+os.Getenv("PATH"))
+		command.Dir, command.Env = directory, append(os.Environ(), "PATH="+filepath.Dir(uv)+":"+os.Getenv("PATH"))
 		var err error
 		output, err = command.CombinedOutput()
 		if err != nil {

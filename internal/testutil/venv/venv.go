@@ -79,6 +79,24 @@ func install(tb testing.TB, interpreter, requirements string, flags []string) En
 	return Env(directory)
 }
 
+// Wheels returns a directory with a wheel of each package in the requirements file, and downloads them if necessary. A test
+// in which uv or pip installs something passes it with --no-index and --find-links. The wheels suit the system's Python.
+func Wheels(tb testing.TB, requirements string) string {
+	tb.Helper()
+	testenv.Program(tb, system)
+	pinned, err := os.ReadFile(requirements)
+	testfail.On(tb, err)
+	name := strings.TrimSuffix(filepath.Base(requirements), ".txt") + "-wheels"
+	directory, err := cached(system, name, string(pinned), func(directory string) error {
+		return testenv.RunInstaller(installTimeout, "", system, "-m", "pip", "download", "--disable-pip-version-check",
+			"--only-binary", ":all:", "--no-deps", "--dest", directory, "-r", requirements)
+	})
+	if err != nil {
+		tb.Fatalf("cannot download %s: %v", requirements, err)
+	}
+	return directory
+}
+
 // UV returns the path of uv, and installs it if necessary. uvx is in the same directory.
 func UV(tb testing.TB) string {
 	tb.Helper()
