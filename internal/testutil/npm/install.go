@@ -35,6 +35,11 @@ func Install(tb testing.TB, name string, folder fs.FS) string {
 	return directory
 }
 
+// Offline returns environment variables with which npm makes no request. Otherwise even "npm run" checks for a newer npm.
+func Offline() []string {
+	return []string{"npm_config_offline=true", "npm_config_update_notifier=false"}
+}
+
 func install(name string, folder fs.FS) (string, error) {
 	pinned, err := fs.ReadFile(folder, lock)
 	if err != nil {

@@ -21,15 +21,27 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// run runs a program, and fails the test with its output if it fails.
+// run runs a program, and fails the test with its output if it fails. npm cannot reach a registry there.
 func run(t *testing.T, directory, program string, arguments ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	command := exec.CommandContext(ctx, program, arguments...)
 	command.Dir = directory
+	command.Env = append(command.Environ(), npm.Offline()...)
 	if output, err := command.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", program, err, output)
+	}
+}
+
+// installClientTools installs the packages of tools/js and of the Python client's development environment, if necessary.
+func installClientTools(t *testing.T) {
+	t.Helper()
+	for _, program := range []string{"python3.15", "npm"} {
+		testenv.Program(t, program)
+	}
+	if err := testenv.RunInstaller(10*time.Minute, "", testenv.Path("clients", "check"), "--tools"); err != nil {
+		t.Fatalf("cannot install the clients' tools: %v", err)
 	}
 }
 
@@ -165,8 +177,8 @@ func TestUseChat_ApprovesStopsReloadsAndReconnectsInBrowser(t *testing.T) {
 
 // The page has another origin than the API.
 func TestTypeScriptClient_WorksInBrowser(t *testing.T) {
+	installClientTools(t)
 	tab, site := browser.Start(t).Open(t, browser.Look{}), t.TempDir()
-	run(t, "", testenv.Path("clients", "check"), "--tools")
 	run(t, "", testenv.Path("tools", "js", "node_modules", ".bin", "esbuild"), testenv.Path("clients", "typescript", "src", "index.ts"),
 		"--bundle", "--format=iife", "--global-name=psych", "--outfile="+filepath.Join(site, "client.js"))
 	if err := os.WriteFile(filepath.Join(site, "index.html"), []byte(`<link rel="icon" href="data:,"><script src="client.js"></script>`), 0o600); err != nil {

@@ -32,11 +32,9 @@ const thinSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 // examples in the manual against "runtime serve", with kill -9 in mid-stream and a proxy that drops the first response to
 // every change.
 func TestThinClients(t *testing.T) {
-	for _, program := range []string{"python3.15", "npm", "git"} {
-		testenv.Program(t, program)
-	}
+	testenv.Program(t, "git")
 	t.Parallel()
-	run(t, "", testenv.Path("clients", "check"), "--tools")
+	installClientTools(t)
 	for _, client := range []struct {
 		name, language, scenario string
 		install                  func(t *testing.T, source, project string) (interpreter string)

@@ -27,11 +27,9 @@ import (
 // that "runtime init" made. Meanwhile it runs the manual's programs, such as the FastAPI backend, which start their own
 // runtime. The Python client also compares its signatures with pydantic-ai's.
 func TestFunctions(t *testing.T) {
-	for _, program := range []string{"python3.15", "npm", "git"} {
-		testenv.Program(t, program)
-	}
+	testenv.Program(t, "git")
 	t.Parallel()
-	run(t, "", testenv.Path("clients", "check"), "--tools")
+	installClientTools(t)
 	zod := filepath.Join(npm.Install(t, "agentclients", os.DirFS("testdata/agents")), "node_modules", "zod", "index.js")
 	for _, client := range []struct {
 		name, language, manual string
