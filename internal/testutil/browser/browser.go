@@ -17,7 +17,7 @@ import (
 var (
 	//go:embed package.json package-lock.json
 	packages embed.FS
-	//go:embed driver.mjs
+	//go:embed driver.mjs waiting.mjs
 	scripts embed.FS
 )
 
@@ -70,8 +70,8 @@ func (b *Browser) Open(tb testing.TB, look Look) *Page {
 	return p
 }
 
-// Do runs a JavaScript script, which can use Playwright's page and context and the argument as the variable
-// "given". If into is not nil, the script's result is decoded into it. An exception fails the test.
+// Do runs a JavaScript script, which can use Playwright's page and context, the assertions of waiting.mjs, and
+// the argument as the variable "given". If into is not nil, the script's result is decoded into it. An exception fails the test.
 func (p *Page) Do(script string, given, into any) {
 	p.tb.Helper()
 	p.send(map[string]any{"of": p.number, "script": script, "given": given}, into)

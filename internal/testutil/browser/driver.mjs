@@ -5,6 +5,7 @@ import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { text } from "node:stream/consumers";
 import { chromium } from "playwright-core";
+import * as assertions from "./waiting.mjs";
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const root = process.getuid?.() === 0; // whose processes Chromium does not shut in
@@ -39,7 +40,7 @@ async function open({ width, dark }) {
 
 async function carryOut({ of, script, given }) {
   if (script === undefined) return open(given);
-  const names = { ...pages[of], given };
+  const names = { ...assertions, ...pages[of], given };
   const story = new (async () => {}).constructor(...Object.keys(names), script);
   try {
     return await story(...Object.values(names));
