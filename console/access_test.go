@@ -60,10 +60,10 @@ func TestApprovals_WorkByKeyboard(t *testing.T) {
 		await page.getByRole("button", { name: "Approve", disabled: false }).waitFor();
 		await page.keyboard.press("Enter");
 		await page.getByText("No pending requests.").waitFor();
-		passed.push(await page.evaluate(() => document.activeElement.innerText));
+		await seeEqual(() => page.evaluate(() => document.activeElement.innerText), "Approvals", "the focus after the decision");
 		return passed;
 	`, s.url, &passed)
-	if want := []string{"Skip", "Approvals", "Run of support", "Arguments of shop__drop", "Approve", "Approvals"}; !slices.Equal(passed, want) {
+	if want := []string{"Skip", "Approvals", "Run of support", "Arguments of shop__drop", "Approve"}; !slices.Equal(passed, want) {
 		t.Errorf("focus order: %q", passed)
 	}
 }

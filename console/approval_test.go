@@ -20,7 +20,7 @@ func TestApprovals_CallIsSentAsShown(t *testing.T) {
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByText("This tool can delete or overwrite data").waitFor();
 		await card.getByText("expires in").waitFor();
-		return await card.getByRole("group").textContent();
+		return await card.getByRole("group").textContent(); // read once: the card must never show other arguments
 	`, nil, &shown)
 	if got := strings.NewReplacer("\n", "", " ", "").Replace(shown); got != arguments {
 		t.Errorf("the approver is shown %s", got)
@@ -49,7 +49,7 @@ func TestApprovals_DenialReasonReachesModel(t *testing.T) {
 		await page.goto(given.url + "#/run/" + given.id);
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByText("Only an approver can approve this call.").waitFor();
-		if (await card.getByRole("button", { name: "Approve" }).count()) throw new Error("she may approve");
+		await assertAbsent(card.getByRole("button", { name: "Approve" }), "she may approve");
 		await card.getByLabel("Reason to deny").fill("I was wrong");
 		await card.getByRole("button", { name: "Deny" }).click();
 		await page.getByText("ann denied shop__drop: I was wrong").waitFor();
@@ -98,14 +98,9 @@ func TestApprovals_ShowTextOfSeveralLines(t *testing.T) {
 	s := newFixture(t)
 	id := s.start("ann", "support", `shop__drop {"body":"Dear Ann,\nthanks.","path":"C:\\new"}`)
 	page := s.signIn("cho", drive.Look{})
-	var shown []string
 	page.Do(`
 		await page.goto(given.url + "#/run/" + given.id);
-		await page.getByLabel("Text 1 of shop__drop").waitFor();
-		return await page.getByRole("article", { name: "shop__drop" }).getByRole("group").allTextContents();
-	`, object{"url": s.url, "id": id}, &shown)
-	if got := strings.Join(shown, "|"); got != "{\n  \"body\": ‹text 1›,\n  \"path\": \"C:\\\\new\"\n}|Dear Ann,\nthanks." {
-		t.Errorf("the approver is shown %s", got)
-	}
+		await seeTexts(page.getByRole("article", { name: "shop__drop" }).getByRole("group"), given.want);
+	`, object{"url": s.url, "id": id, "want": []string{"{\n  \"body\": ‹text 1›,\n  \"path\": \"C:\\\\new\"\n}", "Dear Ann,\nthanks."}}, nil)
 	checkAccessible(t, page)
 }

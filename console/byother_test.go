@@ -18,7 +18,7 @@ func TestApprovals_OfferNoButtonThatByOtherWouldRefuse(t *testing.T) {
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await page.goto(given.url + "#/run/" + given.own);
 		await card.getByText("Someone else must approve the calls of your own Runs.").waitFor();
-		if (await card.getByRole("button", { name: /Approve|Edit/ }).count()) throw new Error("cho may approve her own call");
+		await assertAbsent(card.getByRole("button", { name: /Approve|Edit/ }), "cho may approve her own call");
 		await card.getByRole("button", { name: "Deny" }).waitFor();
 		// The address changes before the page does. A response that arrives in between renders the old card once more.
 		await page.evaluate((id) => history.pushState(null, "", "#/run/" + id), given.other);

@@ -152,7 +152,7 @@ func TestConnections_ExplainsThatARequiredLoginComesFirst(t *testing.T) {
 		await page.goto(given + "#/chat?agent=sales");
 		await page.getByRole("button", { name: "Connections" }).click();
 		await page.getByText("The agent first needs your login").waitFor();
-		if (await page.getByRole("dialog").getByRole("alert").count()) throw new Error("the dialog shows an error");
+		await assertAbsent(page.getByRole("dialog").getByRole("alert"), "the dialog shows an error");
 		await page.getByText("Details", { exact: true }).click();
 		await page.getByRole("dialog").locator("details").getByText("crm").waitFor();
 		await page.keyboard.press("Escape");

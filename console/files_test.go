@@ -38,12 +38,8 @@ func TestRun_OffersItsFiles(t *testing.T) {
 	page.Do(`
 		await page.evaluate((id) => { location.hash = "#/run/" + id; }, given);
 		await page.getByRole("button", { name: "Preview a.csv" }).click();
-		await page.getByRole("dialog").getByText("Rome").waitFor();
-		return (await page.getByRole("dialog").locator("th, td").allTextContents()).join("|");
-	`, run.ID(), &got)
-	if got != `city|note|Oslo|<b>;"x"|Rome|` {
-		t.Errorf("the preview is %q", got)
-	}
+		await seeTexts(page.getByRole("dialog").locator("th, td"), ["city", "note", "Oslo", '<b>;"x"', "Rome", ""]);
+	`, run.ID(), nil)
 	checkAccessible(t, page)
 	const onePixelGIF = `GIF89a\u0001\u0000\u0001\u0000\u0000\u0000\u0000,\u0000\u0000\u0000\u0000\u0001\u0000\u0001\u0000\u0000\u0002\u0002D\u0001\u0000;`
 	run, err = s.runtime.Start(t.Context(), ann.Scope, version, `write_file {"path":"/files/dot.gif","content":"`+onePixelGIF+`"}`)

@@ -44,12 +44,13 @@ func TestApprovals_ShowRuleAndLabelsAndAcceptEdits(t *testing.T) {
 		await card.getByText(/no-leaks.*May deleteU\+202E data/).waitFor();
 		await card.getByRole("group").getByText("/é\\u200d\\u3164\\udb40\\udc41").waitFor();
 		const source = card.getByRole("listitem").filter({ hasText: "untrusted" }).getByRole("link", { name: "shop__find" });
-		if (!(await source.getAttribute("href")).endsWith(given.id)) throw new Error("the label links to another Run");
+		await seeEqual(async () => (await source.getAttribute("href")).endsWith(given.id), true, "the label links to another Run");
 
 		await card.getByRole("button", { name: "Edit" }).click();
 		await card.getByRole("button", { name: "Edit as JSON" }).click();
 		const editor = card.getByLabel("Edited arguments");
-		if (!(await editor.inputValue()).includes("\\u200d\\u3164\\udb40\\udc41")) throw new Error("the editor hides characters");
+		const json = await editor.inputValue(); // read once: it must hide nothing from the start
+		if (!json.includes("\\u200d\\u3164\\udb40\\udc41")) throw new Error("the editor hides characters");
 		for (const [text, error] of [["{", "not valid JSON"], ["null", "must be a JSON object"], ['{"path":"/"}', "keep-root"]]) {
 			await editor.fill(text);
 			await card.getByRole("button", { name: "Approve with these arguments" }).click();
@@ -86,7 +87,7 @@ func TestTools_ShowPinDifferencesAfterRefresh(t *testing.T) {
 	page.Do(`
 		await page.goto(given.url + "#/tools/support");
 		await page.getByText("shop__drop").waitFor();
-		if (await page.getByText("from the pins").count()) throw new Error("an unchanged server has differences");
+		await assertAbsent(page.getByText("from the pins"), "an unchanged server has differences");
 	`, given, nil)
 	s.shop.SetTools(mcptest.Tool{Name: "export"},
 		mcptest.Tool{Name: "drop", Definition: `{"name":"drop","description":"Drops.\u200b <b>",` + strings.Replace(definition[1:], "destructive", "readOnly", 1)})
@@ -118,8 +119,8 @@ func TestApprovals_EditStringsAsText(t *testing.T) {
 			const card = page.getByRole("article", { name: "shop__drop" });
 			await card.getByRole("button", { name: "Edit" }).click();
 			const body = card.getByRole("textbox", { name: "body" });
-			if (await body.inputValue() !== "Hello,\nBye") throw new Error("the body is not shown as text");
-			if (await card.getByRole("textbox").count() !== 4) throw new Error("only the numbers, path and body fit a field");
+			await seeValue(body, "Hello,\nBye");
+			await assertCount(card.getByRole("textbox"), 4, "only the numbers, path and body fit a field");
 			await body.fill('Hello "Bob",\nBye');
 			await capture("approval-edit-text");
 			if (given.asJSON) await card.getByRole("button", { name: "Edit as JSON" }).click();

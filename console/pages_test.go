@@ -28,20 +28,16 @@ func TestServers_ShowConnectionError(t *testing.T) {
 func TestTimeline_ShowsToolResultAsText(t *testing.T) {
 	s := newFixture(t)
 	id := s.start("ann", "support", "shop__paint {}")
-	var shown struct {
-		Text, Title string
-		Forged      int
-	}
+	const want = `<img src=x onerror="document.title='mine'"><b id="forged">bold</b> evilU+202Etxt.exeU+0007`
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.goto(given.url + "#/run/" + given.id);
 		await page.getByText("I read:").waitFor();
 		await page.getByRole("button", { name: "shop__paint" }).click();
 		const result = page.getByRole("group", { name: "Result of shop__paint" });
-		return { Text: await result.innerText(), Title: await page.title(), Forged: await page.locator("#forged, main img").count() };
-	`, object{"url": s.url, "id": id}, &shown)
-	if want := `<img src=x onerror="document.title='mine'"><b id="forged">bold</b> evilU+202Etxt.exeU+0007`; shown.Text != want || shown.Forged > 0 || shown.Title == "mine" {
-		t.Errorf("the page shows %+v", shown)
-	}
+		await seeEqual(() => result.innerText(), given.want);
+		await assertAbsent(page.locator("#forged, main img"));
+		if (await page.title() === "mine") throw new Error("the result's script has run");
+	`, object{"url": s.url, "id": id, "want": want}, nil)
 }
 
 func TestTimeline_CollapsesProgramCalls(t *testing.T) {
@@ -52,7 +48,7 @@ func TestTimeline_CollapsesProgramCalls(t *testing.T) {
 		const program = page.getByRole("listitem").filter({ hasText: "run_code" }).filter({ hasText: "3 calls from this program" });
 		const call = program.getByText("shop__find", { exact: true }).first();
 		await program.waitFor();
-		if (await call.isVisible()) throw new Error("the calls are not folded");
+		await assertAbsent(call.filter({ visible: true }), "the calls are not folded");
 		await program.getByRole("button", { name: "run_code" }).click();
 		await call.waitFor();
 	`, object{"url": s.url, "id": id}, nil)
@@ -62,10 +58,7 @@ func TestTimeline_CollapsesProgramCalls(t *testing.T) {
 func TestTimeline_ResumesInterruptedStream(t *testing.T) {
 	s := newFixture(t)
 	id := s.start("ann", "support", "shop__find {}")
-	var seen struct {
-		From    []string
-		Entries []string
-	}
+	var from []string
 	s.signIn("ann", drive.Look{}).Do(`
 		const from = [];
 		await page.route("**/events", async (route) => {
@@ -77,20 +70,18 @@ func TestTimeline_ResumesInterruptedStream(t *testing.T) {
 		});
 		await page.goto(given.url + "#/run/" + given.id);
 		await page.getByText("I read: a teapot").waitFor();
-		return { From: from, Entries: await page.locator(".waterfall li:not([data-kind=gap])").evaluateAll((all) => all.map((one) => one.dataset.kind)) };
-	`, object{"url": s.url, "id": id}, &seen)
-	if len(seen.From) != 2 || seen.From[0] != "" || seen.From[1] != "4" {
-		t.Errorf("Last-Event-ID values: %q", seen.From)
-	}
-	if got := seen.Entries; !slices.Equal(got, []string{"model", "tool", "model"}) {
-		t.Errorf("the timeline has %v", got)
+		const kinds = () => page.locator(".waterfall li:not([data-kind=gap])").evaluateAll((all) => all.map((one) => one.dataset.kind));
+		await seeEqual(kinds, ["model", "tool", "model"]);
+		return from;
+	`, object{"url": s.url, "id": id}, &from)
+	if !slices.Equal(from, []string{"", "4"}) {
+		t.Errorf("Last-Event-ID values: %q", from)
 	}
 }
 
 // A double click starts only one Run, which is then followed up and cancelled.
 func TestRuns_StartFollowUpAndCancel(t *testing.T) {
 	s := newFixture(t)
-	var runs int
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByText("There are no Runs yet.").waitFor();
 		await page.getByRole("link", { name: "Chat" }).click();
@@ -110,11 +101,8 @@ func TestRuns_StartFollowUpAndCancel(t *testing.T) {
 		await page.getByRole("article").waitFor({ state: "detached" });
 		await page.getByRole("link", { name: "Runs" }).click();
 		await page.getByRole("cell", { name: "aborted" }).waitFor();
-		return await page.locator("tbody tr").count();
-	`, nil, &runs)
-	if runs != 2 {
-		t.Errorf("there are %d Runs", runs)
-	}
+		await assertCount(page.locator("tbody tr"), 2);
+	`, nil, nil)
 }
 
 // A wrong token shows an error. A token is never stored in the URL or a cookie.

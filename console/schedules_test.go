@@ -35,8 +35,7 @@ func TestSchedules_CreatePauseAndEdit(t *testing.T) {
 		const damaged = { ...schedule, cron: undefined, next: [], paused_reason: "[damaged]" };
 		await page.route(/\/v1\/schedules(\?|$)/, (route) => route.fulfill({ json: { schedules: [damaged] } }));
 		await page.reload();
-		const row = await page.getByRole("row").filter({ hasText: "[damaged]" }).innerText();
-		if (row.includes("Invalid Date")) throw new Error("the damaged schedule has a time: " + row);
+		await assertLacks(page.getByRole("row").filter({ hasText: "[damaged]" }), /Invalid Date/);
 	`, nil, nil)
 	checkAccessible(t, page)
 	got, _, err := s.runtime.Schedules(ann.Scope).List(t.Context(), ann.Scope, admin.Page{})

@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"strings"
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
@@ -24,7 +23,6 @@ func TestApprovals_WordEachReason(t *testing.T) {
 
 func TestApprovals_ShowRetrievedPassagesApart(t *testing.T) {
 	s := newFixture(t)
-	var quotes []string
 	s.signIn("cho", drive.Look{}).Do(`
 		const response = await page.request.post(given.api + "/v1/chat/completions", {
 			headers: { Authorization: "Bearer ann", "Psych-Context-End": "then" },
@@ -33,11 +31,9 @@ func TestApprovals_ShowRetrievedPassagesApart(t *testing.T) {
 		await page.goto(given.url + "#/waiting/" + response.headers()["psych-run"]);
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByRole("heading", { name: "which the user did not type" }).waitFor();
-		return await card.locator("h3:has-text('asked') + blockquote, h3:has-text('did not type') + blockquote").allTextContents();
-	`, object{"url": s.url, "api": s.apiURL}, &quotes)
-	if len(quotes) != 2 || quotes[0] != "shop__drop {}" || quotes[1] != `shop__find {"size":"Größe"} then ` {
-		t.Errorf("the card quotes %q", quotes)
-	}
+		const quotes = card.locator("h3:has-text('asked') + blockquote, h3:has-text('did not type') + blockquote");
+		await seeTexts(quotes, ["shop__drop {}", 'shop__find {"size":"Größe"} then ']);
+	`, object{"url": s.url, "api": s.apiURL}, nil)
 }
 
 func TestApprovals_NameTheAuthorOfEachMessage(t *testing.T) {
@@ -53,16 +49,13 @@ func TestApprovals_NameTheAuthorOfEachMessage(t *testing.T) {
 		if (!(await response.json()).result) throw new Error(await response.text());
 	`, object{"api": s.apiURL, "id": id}, nil)
 	close(s.resumeModel)
-	var shown []string
 	page.Do(`
 		await page.goto(given.url + "#/waiting/" + given.id);
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByRole("heading", { name: "Another agent asked" }).waitFor();
-		return await card.locator("h3:has-text('asked'), h3:has-text('asked') + blockquote").allTextContents();
-	`, object{"url": s.url, "id": id}, &shown)
-	if got := strings.Join(shown, "|"); got != "acme/ann asked|ponder this|Another agent asked for acme/ann|shop__drop {}" {
-		t.Errorf("the card shows %s", got)
-	}
+		const messages = card.locator("h3:has-text('asked'), h3:has-text('asked') + blockquote");
+		await seeTexts(messages, ["acme/ann asked", "ponder this", "Another agent asked for acme/ann", "shop__drop {}"]);
+	`, object{"url": s.url, "id": id}, nil)
 }
 
 // The responses to the first two calls are lost. Approving the second call clears the first.
@@ -70,7 +63,6 @@ func TestApprovals_ShowEachEarlierUnknownCall(t *testing.T) {
 	s := newFixture(t)
 	s.shop.On(mcptest.CallOf("drop"), mcptest.Close())
 	id := s.start("ann", "support", `shop__drop {"id":1} then shop__drop {"id":2}`)
-	var shown []string
 	s.signIn("cho", drive.Look{}).Do(`
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await page.goto(given.url + "#/waiting/" + given.id);
@@ -85,9 +77,7 @@ func TestApprovals_ShowEachEarlierUnknownCall(t *testing.T) {
 		await page.goto(given.url + "#/waiting/" + (await next.json()).run_id);
 		await card.getByText("2 earlier calls without a response").click();
 		await card.getByRole("heading", { name: "Earlier call 2, whose repeat was approved" }).waitFor();
-		return await card.getByLabel(/^Arguments of earlier call/).allTextContents();
-	`, object{"url": s.url, "api": s.apiURL, "id": id}, &shown)
-	if got := strings.Join(strings.Fields(strings.Join(shown, "")), ""); got != `{"id":2}{"id":1}` {
-		t.Errorf("the card shows the earlier calls %s, want the open one and then the cleared one", got)
-	}
+		const earlier = async () => (await card.getByLabel(/^Arguments of earlier call/).allTextContents()).join("").replaceAll(/\s/g, "");
+		await seeEqual(earlier, '{"id":2}{"id":1}', "want the open call and then the cleared one");
+	`, object{"url": s.url, "api": s.apiURL, "id": id}, nil)
 }

@@ -11,16 +11,11 @@ func TestChat_ShowsTheCallsOfAWorkingSubAgent(t *testing.T) {
 	// The first call of shop_agent has no such tool. Its second starts stock_agent, which pauses.
 	id := s.start("ann", "team", `shop_agent {"task":"made_up {} \u0074hen stock_agent {\"task\":\"pause here\"}"}`)
 	page := s.signIn("ann", drive.Look{})
-	var got []string
 	page.Do(`
 		await page.goto(given.url + "#/chat/" + given.id);
 		const calls = page.getByRole("list", {name: "Latest calls of shop_agent"}).getByRole("listitem");
-		await calls.getByText("Stock agent").waitFor();
-		return calls.allTextContents();
-	`, object{"url": s.url, "id": id}, &got)
-	if len(got) != 1 || got[0] != "Stock agent running" {
-		t.Errorf("the page lists %q", got)
-	}
+		await seeTexts(calls, ["Stock agent running"]);
+	`, object{"url": s.url, "id": id}, nil)
 	if violations := page.Violations(); len(violations) > 0 {
 		t.Errorf("accessibility: %v", violations)
 	}

@@ -31,7 +31,7 @@ func TestTotals_AreShownToTheirUserAndCorrectedByAnOperator(t *testing.T) {
 	s.signIn("ann", drive.Look{Width: 375}).Do(`
 		await page.goto(given.url + "#/waiting");
 		await page.getByRole("group", { name: "Totals" }).getByText("200.5 of 250").waitFor();
-		if (await page.getByRole("button", { name: "Correct" }).count()) throw new Error("she may correct it");
+		await assertAbsent(page.getByRole("button", { name: "Correct" }), "she may correct it");
 	`, object{"url": s.url}, nil)
 	page := s.signIn("root", drive.Look{})
 	page.Do(`

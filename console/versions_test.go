@@ -27,16 +27,11 @@ func TestVersions_ShowDifferencesAndSkills(t *testing.T) {
 		}
 	}
 	page := s.signIn("ada", drive.Look{})
-	var changed string
 	page.Do(`
 		await page.evaluate(() => { location.hash = "#/agent/desk?tab=versions"; });
 		await page.getByRole("button", { name: "Definition of " + given }).click();
-		await page.locator(".diff-line.added").waitFor();
-		return (await page.locator(".diff-line:is(.added, .removed)").allTextContents()).join("|");
-	`, latest.Hash()[:8], &changed)
-	if changed != "- instructions: Be brief.|+ instructions: Be kind." {
-		t.Errorf("the differences are %q", changed)
-	}
+		await seeTexts(page.locator(".diff-line:is(.added, .removed)"), ["- instructions: Be brief.", "+ instructions: Be kind."]);
+	`, latest.Hash()[:8], nil)
 	checkAccessible(t, page)
 	page.Do(`
 		await page.keyboard.press("Escape");

@@ -1,7 +1,7 @@
 // Scenarios for agents_test.go. Each response of the fixture's model has 110 tokens and costs 0.11 euros.
 import assert from "node:assert/strict";
 import { text } from "node:stream/consumers";
-import { capture, follow, press, see, seeFinished, visit } from "./helpers.js";
+import { assertAbsent, assertCount, capture, follow, press, see, seeFinished, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -9,7 +9,7 @@ import { capture, follow, press, see, seeFinished, visit } from "./helpers.js";
 export async function approveOnRoot(page, given) {
   await visit(page, "waiting");
   await see(page, "Run of team");
-  assert.equal(await page.getByRole("article").count(), 1, "the suspended sub-agents must not be listed too");
+  await assertCount(page.getByRole("article"), 1, "the suspended sub-agents must not be listed too");
   await follow(page, "From the sub-agent shop_agent/stock_agent");
   await follow(page, "called by its parent as stock_agent");
   await see(page, "called by its parent as shop_agent");
@@ -26,7 +26,7 @@ export async function approveOnRoot(page, given) {
   await capture(page, given, "sub-agents");
   await follow(page, "View the sub-agent's Run");
   await page.getByRole("definition").getByText("€0.44").waitFor();
-  assert.equal(await page.getByRole("link", { name: "Continue in Chat" }).count(), 0);
+  await assertAbsent(page.getByRole("link", { name: "Continue in Chat" }));
 }
 
 /** @type {Scenario} */

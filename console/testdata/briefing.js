@@ -1,7 +1,6 @@
 // Scenarios for briefing_test.go. Ann requests calls, and Cho approves them.
 import assert from "node:assert/strict";
-import { geometryProblems } from "./geometry.js";
-import { capture, eventually, post, press, say, sayNow, see, visit } from "./helpers.js";
+import { assertAbsent, assertCount, capture, post, press, say, sayNow, see, seeCount, seeEqual, seeGoodLayout, seeText, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -23,7 +22,7 @@ async function look(page, given, name) {
   for (const width of [375, 1280]) {
     await page.setViewportSize({ width, height: 800 });
     await capture(page, given, `${name}-${width}`);
-    assert.deepEqual(await page.evaluate(geometryProblems), [], `${name} at ${width}`);
+    await seeGoodLayout(page, `${name} at ${width}`);
   }
 }
 
@@ -34,7 +33,7 @@ export async function requestDrop(page) {
   await say(page, drop);
   await see(page, "You can leave this page and come back later.");
   await page.locator("[aria-live]").getByText("A call needs approval.").waitFor();
-  assert.equal(await page.getByRole("button", { name: /^Cancel the call/ }).count(), 0);
+  await assertAbsent(page.getByRole("button", { name: /^Cancel the call/ }));
 }
 
 /** @type {Scenario} */
@@ -43,7 +42,7 @@ export async function openQueue(page) {
   await visit(page, "waiting");
   await page.reload(); // if the queue was already open, it shows the previous card until its next poll
   await page.getByRole("button", { name: "Approve", exact: true }).waitFor();
-  assert.equal(await later(page).count(), 0);
+  await assertAbsent(later(page));
 }
 
 /** @type {Scenario} */
@@ -59,7 +58,7 @@ export async function takeItBack(page, given) {
 
 /** @type {Scenario} */
 export async function approveTooLate(page, given) {
-  assert.equal(await later(page).count(), 0);
+  await assertAbsent(later(page));
   await press(page, "Approve");
   await page.getByRole("alert").getByText("Nothing was approved, because the user has sent a new message.").waitFor();
   await later(page).getByText(correction).waitFor();
@@ -97,7 +96,7 @@ export async function steerWhileWaiting(page) {
 export async function approveDespiteMessage(page) {
   await page.reload();
   await later(page).getByText("thanks").waitFor();
-  assert.equal(await page.getByText("thanks").count(), 1); // it is not also shown as a part of the request
+  await assertCount(page.getByText("thanks"), 1); // it is not also shown as a part of the request
   await press(page, "Approve");
   await see(page, "No pending requests.");
 }
@@ -117,12 +116,12 @@ export async function seeRepeat(page, given) {
   await see(page, "This call was already sent with the same arguments (outcome: ok).");
   const earlier = page.getByRole("group", { name: "Earlier calls" });
   await earlier.getByText("1 earlier call of this tool: 1 ok").click();
-  assert.match(await earlier.innerText(), /ok\s+same arguments[^]*on another branch[^]*"order": 7/);
+  await seeText(earlier, /ok\s+same arguments[^]*on another branch[^]*"order": 7/);
   await look(page, given, "repeat-approver");
 }
 
 /** @param {Page} page */
-const checked = (page) => page.getByRole("dialog").getByRole("checkbox", { checked: true }).count();
+const checked = (page) => page.getByRole("dialog").getByRole("checkbox", { checked: true });
 
 /** @type {Scenario} */
 export async function selectAll(page, given) {
@@ -134,18 +133,18 @@ export async function selectAll(page, given) {
   await see(page, "21 calls of one Run");
   await capture(page, given, "bulk-offer");
   const metadata = '{"workspace": "<b>wU+202E42</b>"}';
-  assert.equal(await page.getByRole("article").first().getByLabel("Metadata of desk__refund").textContent(), metadata);
+  await seeText(page.getByRole("article").first().getByLabel("Metadata of desk__refund"), metadata);
   await press(page, "Decide several calls together");
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("group", { name: "Earlier calls" }).getByText("1 unknown").waitFor();
-  assert.match(await dialog.locator(".calls").last().innerText(), /need approval[^]*"task": 20/);
-  assert.equal(await dialog.getByLabel("Metadata of desk__edit").last().textContent(), metadata);
-  assert.equal(await checked(page), 0);
+  await seeText(dialog.locator(".calls").last(), /need approval[^]*"task": 20/);
+  await seeText(dialog.getByLabel("Metadata of desk__edit").last(), metadata);
+  await assertAbsent(checked(page));
   await press(page, "Approve 0 calls");
   await see(page, "Select at least one call.");
   await press(page, "Select all");
-  assert.equal(await checked(page), 20);
-  assert.equal(await dialog.getByRole("checkbox", { name: "desk__refund" }).isChecked(), false);
+  await assertCount(checked(page), 20);
+  await seeEqual(() => dialog.getByRole("checkbox", { name: "desk__refund" }).isChecked(), false);
 
   await post(page, "ann", `/conversations/${given.first}/messages`, { input: "Not task 1" });
   await dialog.getByRole("button", { name: "Approve 20 calls" }).dblclick({ delay: 100 });
@@ -174,10 +173,11 @@ export async function decideTogether(page, given) {
   await press(page, "Approve 19 calls");
   await see(page, "Approved 18 of 19 calls. Call 3: ada has already denied desk__edit.");
   assert.equal(sent.filter(({ seen }) => seen && seen === sent[0].seen).length, 19);
-  await eventually(async () => assert.equal(await page.getByRole("article").count(), 2));
+  await seeCount(page.getByRole("article"), 2);
   await press(page, "Decide several calls together");
-  assert.equal(await checked(page), 0);
-  for (const box of await dialog.getByRole("checkbox").all()) await box.check();
+  await seeCount(dialog.getByRole("checkbox"), 2);
+  await assertAbsent(checked(page));
+  for (const position of [0, 1]) await dialog.getByRole("checkbox").nth(position).check();
   await dialog.getByLabel("Reason to deny").fill("Not these");
   await press(page, "Deny 2 calls");
   await see(page, "Denied 2 calls.");
@@ -233,5 +233,5 @@ export async function seePossibleRepeat(page, given) {
   await see(page, "This call may already have been sent");
   await page.getByText("1 earlier call of this tool").click();
   await see(page, "possibly the same arguments");
-  assert.equal(await page.getByText("This call was already sent").count(), 0);
+  await assertAbsent(page.getByText("This call was already sent"));
 }

@@ -1,7 +1,7 @@
 // Scenarios for cards_test.go.
 import assert from "node:assert/strict";
-import { geometryProblems, isInView } from "./geometry.js";
-import { capture, eventually, post, press, see, visit } from "./helpers.js";
+import { isInView } from "./geometry.js";
+import { assertAbsent, capture, eventually, post, press, see, seeEqual, seeGoodLayout, seeTexts, visit } from "./helpers.js";
 
 /** @import { Locator, Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -30,7 +30,7 @@ export async function viewScreenshot(page, given) {
       await page.setViewportSize(screen);
       if (given.screenshots) await page.screenshot({ path: `${given.screenshots}/image-${view}-${screen.width}.png` });
       await eventually(async () => assert.ok(await card.getByLabel("Arguments of web__click").evaluate(isInView), `${view} at ${screen.width} px`));
-      assert.deepEqual(await page.evaluate(geometryProblems), []);
+      await seeGoodLayout(page);
     }
   }
   await press(page, "Preview the latest image");
@@ -60,7 +60,7 @@ export async function viewWrittenImage(page) {
   await visit(page, "waiting/" + text.run_id);
   await see(page, "note.txt");
   await see(page, "What the agent has just read");
-  assert.equal(await page.getByText("Latest image").count(), 0);
+  await assertAbsent(page.getByText("Latest image"));
 }
 
 /** @type {Scenario} */
@@ -102,11 +102,11 @@ export async function readRows(page, given) {
   for (const screen of screens) {
     await page.setViewportSize(screen);
     await capture(page, given, `rows-${screen.width}`);
-    assert.ok(await page.locator(".transcript").evaluate((box) => box.scrollWidth <= box.clientWidth), "the chat scrolls sideways");
+    await seeEqual(() => page.locator(".transcript").evaluate((box) => box.scrollWidth <= box.clientWidth), true, "the chat scrolls sideways");
   }
   const single = await start(page, "support", 'shop__find {"q":"tea"}');
   await visit(page, "run/" + single.run_id);
-  await eventually(async () => assert.deepEqual(await rows.allTextContents(), ["Find <b>goods</b>okq: tea"]));
+  await seeTexts(rows, ["Find <b>goods</b>okq: tea"]);
 }
 
 /** @type {Scenario} */
@@ -118,11 +118,11 @@ export async function readFailedReport(page, given) {
     await see(page, "The disk is full.");
     await warning.waitFor();
     await see(page, view === "run" ? "TurnLimit: too many turns" : "The agent needed more steps than it may take.");
-    assert.equal(await page.getByText("Validated output").count(), 0);
+    await assertAbsent(page.getByText("Validated output"));
     await capture(page, given, "failed-" + view);
     await visit(page, view + "/run_1");
     await see(page, "Validated output");
-    assert.equal(await warning.count(), 0);
+    await assertAbsent(warning);
   }
 }
 
@@ -132,7 +132,7 @@ export async function approveOutOfOrder(page, given) {
   const rows = page.locator(".call summary");
   const cards = page.getByRole("article");
   /** @param {string[]} texts */
-  const seeCalls = (texts) => eventually(async () => assert.deepEqual(await rows.allTextContents(), texts));
+  const seeCalls = (texts) => seeTexts(rows, texts);
   await visit(page, "chat/" + run.run_id);
   await seeCalls(["Screenshotqueued"]);
   await cards.nth(1).getByRole("button", { name: "Approve", exact: true }).click();
@@ -141,7 +141,7 @@ export async function approveOutOfOrder(page, given) {
   await capture(page, given, "queued-chat");
   await visit(page, "run/" + run.run_id);
   await see(page, "approved, waits for an earlier call");
-  assert.equal(await page.locator('[data-kind="tool"]').count(), 0, "the timeline has a call that has not started");
+  await assertAbsent(page.locator('[data-kind="tool"]'), "the timeline has a call that has not started");
   await capture(page, given, "queued-run");
   await post(page, "cho", `/runs/${run.run_id}/approve`, { call_id: "call", wait: true });
   await seeCalls(["Clickokref: e12", "Screenshotok", "Clickokref: e13"]);

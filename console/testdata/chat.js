@@ -1,6 +1,6 @@
 // Scenarios for chat_test.go.
 import assert from "node:assert/strict";
-import { followUp, press, see, seeFinished, seeRows, startRun, submit, visit } from "./helpers.js";
+import { assertAbsent, assertCount, followUp, press, see, seeFinished, seeRows, seeValue, startRun, submit, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -30,7 +30,7 @@ export async function findBySearch(page, { id }) {
   await visit(page, "runs");
   await seeRows(page, 50);
   const run = page.getByRole("link", { name: "porcelain" });
-  assert.equal(await run.count(), 0, "the Run must not be on the first page");
+  await assertAbsent(run, "the Run must not be on the first page");
   await page.getByRole("link", { name: "Next page" }).click();
   await see(page, "First page");
   await page.keyboard.press("/");
@@ -42,7 +42,7 @@ export async function findBySearch(page, { id }) {
   await page.waitForURL(/status=completed/);
   await page.reload();
   await seeRows(page, 1);
-  assert.equal(await page.getByRole("searchbox").inputValue(), "100% Porcelain &");
+  await seeValue(page.getByRole("searchbox"), "100% Porcelain &");
   await run.click();
   await see(page, id);
   await see(page, "cho approved shop__drop");
@@ -70,10 +70,10 @@ export async function viewUntrustedOutput(page, { id }) {
   await see(page, "evilU+202Etxt");
   // The PNG from the tool is shown in the conversation and in the timeline. Its SVG is not.
   await page.waitForFunction(() => [...document.images].filter((image) => image.src.startsWith("blob:") && image.naturalWidth === 1).length === 2);
-  assert.equal(await page.locator("main img").count(), 2);
-  assert.equal(await page.locator(".markdown :is(script, iframe, style, svg, form, link, video, [id], [style], a:not([href^='http://']))").count(), 0);
+  await assertCount(page.locator("main img"), 2);
+  await assertAbsent(page.locator(".markdown :is(script, iframe, style, svg, form, link, video, [id], [style], a:not([href^='http://']))"));
   await page.locator(".markdown").getByText("script link").first().click();
-  assert.equal(await page.evaluate(() => "executed" in window), false);
+  assert.equal(await page.evaluate(() => "executed" in window), false); // read once: a script would have run during the click
 }
 
 /**

@@ -1,6 +1,6 @@
 // Helpers for the scenarios that send messages in Chat.
 import assert from "node:assert/strict";
-import { eventually, messageBox, post, visit } from "./helpers.js";
+import { eventually, messageBox, post, seeTexts, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 
@@ -55,7 +55,7 @@ export const sending = (page) => page.getByRole("group", { name: "Message being 
 
 /** @param {Page} page @param {string[]} texts */
 export const seeCalls = (page, texts, selector = ".call summary") =>
-  eventually(async () => assert.deepEqual(await page.locator(selector).allTextContents(), texts));
+  seeTexts(page.locator(selector), texts);
 
 /** @param {Page} page @param {string} token */
 export async function signIn(page, token) {

@@ -1,7 +1,5 @@
 // Scenarios for citations_test.go.
-import assert from "node:assert/strict";
-import { geometryProblems } from "./geometry.js";
-import { capture, post, visit } from "./helpers.js";
+import { capture, post, seeEqual, seeGoodLayout, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -46,14 +44,14 @@ export async function readCitations(page, given) {
   const run = await post(page, "cho", "/runs", { spec: "support", input, wait: true });
   await visit(page, "chat/" + run.run_id);
   await page.locator(`.exchange a[href$="${run.run_id}"]`).first().waitFor();
-  const found = await page.locator(".markdown").evaluate((root) => [...root.children].slice(1).map((line) => [
+  const read = () => page.locator(".markdown").evaluate((root) => [...root.children].slice(1).map((line) => [
     line.textContent,
     ...[...line.querySelectorAll("a, img")].map((child) => child.getAttribute("href") ?? child.getAttribute("src")),
   ]));
-  assert.deepEqual(found, paragraphs.map((row) => row.slice(1)));
+  await seeEqual(read, paragraphs.map((row) => row.slice(1)));
   for (const width of [375, 1280]) {
     await page.setViewportSize({ width, height: 1100 });
     await capture(page, given, `citations-${width}`);
-    assert.deepEqual(await page.evaluate(geometryProblems), []);
+    await seeGoodLayout(page);
   }
 }

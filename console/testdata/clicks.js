@@ -1,14 +1,14 @@
 // Scenarios for clicks_test.go. They check that a click of Cho's decides only what Cho has looked at.
 import assert from "node:assert/strict";
 import { isInView } from "./geometry.js";
-import { capture, eventually, post, press, see, seeFinished, visit } from "./helpers.js";
+import { capture, post, press, see, seeCount, seeEqual, seeFinished, seeInView, seeTexts, visit } from "./helpers.js";
 import { approveButton, hold, openList, refund } from "./layout.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
 
 /** @param {Page} page @param {number} count */
-const seeCards = (page, count) => eventually(async () => assert.equal(await page.getByRole("article").count(), count));
+const seeCards = (page, count) => seeCount(page.getByRole("article"), count);
 
 /** @type {Scenario} */
 export async function selectAmongDuplicates(page, given) {
@@ -25,7 +25,7 @@ export async function selectAmongDuplicates(page, given) {
   await page.locator("article").nth(1).getByText(warning).waitFor();
   await press(page, "Select all");
   await see(page, '"Select all" skips 1 call: 1 identical to another waiting call.');
-  assert.equal(await dialog.getByRole("checkbox", { checked: false }).getAttribute("aria-label"), "2. desk__refund");
+  await seeEqual(() => dialog.getByRole("checkbox", { checked: false }).getAttribute("aria-label"), "2. desk__refund");
   await capture(page, given, "duplicates");
   await press(page, "Select the skipped too");
   await dialog.locator(".reminder").getByText("1 identical to another waiting call").waitFor();
@@ -39,10 +39,10 @@ export async function passEveryRow(page) {
   const dialog = await openList(page, await hold(page, Array.from({ length: 20 }, (_, i) => refund(i + 1, i === 17 ? 9000 : 15))));
   await press(page, "Select all");
   const approve = dialog.getByRole("button", { name: "Approve 20 calls" });
-  assert.equal(await approve.evaluate(isInView), false);
+  assert.equal(await approve.evaluate(isInView), false); // read once: it must never be in view before the last rows
   await approve.scrollIntoViewIfNeeded();
-  assert.ok(await dialog.getByLabel("Arguments of call 18").evaluate(isInView));
-  assert.ok(await dialog.getByText("20 × desk__refund").evaluate(isInView));
+  await seeInView(dialog.getByLabel("Arguments of call 18"));
+  await seeInView(dialog.getByText("20 × desk__refund"));
 }
 
 /** @type {Scenario} */
@@ -56,7 +56,7 @@ export async function readBadges(page) {
     await visit(page, "waiting/" + run.run_id);
     const card = page.getByRole("article", { name: input.split(" ")[0] });
     await approveButton(card).waitFor();
-    assert.deepEqual(await card.locator("h2 .badge").allTextContents(), badges);
+    await seeTexts(card.locator("h2 .badge"), badges);
   }
 }
 

@@ -1,7 +1,7 @@
 // Scenarios for connecting_test.go.
 import assert from "node:assert/strict";
-import { coveredByNotification, geometryProblems, isInView } from "./geometry.js";
-import { capture, follow, post, press, say, see, seeFinished, startRun, visit } from "./helpers.js";
+import { coveredByNotification } from "./geometry.js";
+import { assertCount, capture, follow, post, press, say, see, seeEqual, seeFinished, seeGoodLayout, seeInView, startRun, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -29,7 +29,7 @@ export async function connectInSecondChat(page, given) {
   await see(page, "crm is connected.");
   await see(page, "I read: Ann and Bob");
   await capture(page, given, "connected");
-  assert.ok(await page.getByRole("button", { name: "Send the message" }).evaluate(isInView));
+  await seeInView(page.getByRole("button", { name: "Send the message" }));
   await assertUnchanged(page, first);
   await visit(page, "chat/" + first.run_id);
 }
@@ -71,7 +71,7 @@ export async function writeInstead(page, given) {
   await see(page, "I read: Never mind");
   await see(page, "skipped");
   await capture(page, given, "never-mind");
-  assert.equal(await page.locator(".exchange").count(), 1); // the message has steered the Run
+  await assertCount(page.locator(".exchange"), 1); // the message has steered the Run
   await page.getByText("Connect crm?").waitFor({ state: "detached" });
 }
 
@@ -89,8 +89,8 @@ export async function notifyOnEachPage(page, given) {
         (await import(new URL("ui/controls.js", entry.src).href)).notify(message);
       }, "A long notification. ".repeat(8));
       await see(page, "A long notification.");
-      assert.deepEqual(await page.evaluate(coveredByNotification), [], `on ${route}, at ${screen.width} px`);
-      assert.deepEqual(await page.evaluate(geometryProblems), []);
+      await seeEqual(() => page.evaluate(coveredByNotification), [], `on ${route}, at ${screen.width} px`);
+      await seeGoodLayout(page);
       if (given.screenshots) await page.screenshot({ path: `${given.screenshots}/notification-${route.split("/")[0]}-${screen.width}.png` });
     }
   }

@@ -1,6 +1,5 @@
 // Scenarios for conversation_test.go. A Run that waits for an approval stands for one that is busy.
-import assert from "node:assert/strict";
-import { capture, follow, followUp, press, say, sayNow, see, visit } from "./helpers.js";
+import { assertAbsent, capture, follow, followUp, press, say, sayNow, see, seeEqual, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -10,6 +9,9 @@ async function send(page, mode, input) {
   await (mode === "Steer" ? say(page, input) : sayNow(page, mode, input));
   await page.locator(".message", { hasText: input }).first().waitFor();
 }
+
+/** @param {Page} page */
+const messageTexts = async (page) => (await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts()).map((one) => one.trim());
 
 /** @param {Page} page */
 const openLastTrace = (page) => page.getByRole("link", { name: "Trace" }).last().click();
@@ -27,9 +29,8 @@ export async function queueAndSteer(page, given) {
   await see(page, "Nothing was approved, because the user has sent a new message.");
   await press(page, "Approve");
   await see(page, "I read: Then <b>wrap</b> it.");
-  const texts = await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts();
-  assert.deepEqual(texts.map((one) => one.trim().split("\n")[0]), // the model also repeats the runtime's note on the order
-    ["shop__drop {}", "Mind the lid.", "I read: Mind the lid.", "Then <b>wrap</b> it.", "I read: Then <b>wrap</b> it."]);
+  const firstLines = async () => (await messageTexts(page)).map((one) => one.split("\n")[0]); // the model also repeats the runtime's note on the order
+  await seeEqual(firstLines, ["shop__drop {}", "Mind the lid.", "I read: Mind the lid.", "Then <b>wrap</b> it.", "I read: Then <b>wrap</b> it."]);
   await capture(page, given, "steered");
 }
 
@@ -53,7 +54,8 @@ export async function branch(page, given) {
   await visit(page, "run/" + (await response.json()).run_id);
   await see(page, "I read: Start over.");
   await page.getByText("1 other branch").click();
-  assert.equal(await page.getByText("Stop that.").count(), 0);
+  await page.getByRole("link", { name: "Then <b>wrap</b> it." }).first().waitFor();
+  await assertAbsent(page.getByText("Stop that."));
   await capture(page, given, "line");
   await follow(page, "Then <b>wrap</b> it.");
   await see(page, "This is not the current branch");
@@ -81,8 +83,7 @@ export async function showBothAnswers(page, given) {
   await followUp(page, "Next.");
   await see(page, "I read: Next.");
   await see(page, "You are welcome.");
-  const texts = await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts();
-  assert.deepEqual(texts.map((one) => one.trim()), ["Report.", "The report.", "Thanks.", "You are welcome.", "Next.", "I read: Next."]);
+  await seeEqual(() => messageTexts(page), ["Report.", "The report.", "Thanks.", "You are welcome.", "Next.", "I read: Next."]);
 }
 
 /**

@@ -1,6 +1,8 @@
 // Scenarios for decisions_test.go. Ann's Runs wait, Cho looks at the page, and Ada is Cho's colleague.
 import assert from "node:assert/strict";
-import { answering, capture, click, eventually, follow, post, press, see, seeFinished, seeRows, submit, visit } from "./helpers.js";
+import {
+  answering, assertCount, capture, click, eventually, follow, post, press, see, seeCount, seeFinished, seeRows, seeText, seeValue, submit, visit,
+} from "./helpers.js";
 import { poll } from "./layout.js";
 
 /** @import { Locator, Page } from "playwright-core" */
@@ -16,7 +18,7 @@ const hold = (page, ...calls) => post(page, "ann", "/runs", { spec: "bank", inpu
 const asAda = (page, run, operation, fields) => post(page, "ada", `/runs/${run.run_id}/${operation}`, { seen: run.seq, ...fields });
 
 /** @param {Page} page @param {number} count */
-const seeCards = (page, count) => eventually(async () => assert.equal(await page.getByRole("article").count(), count));
+const seeCards = (page, count) => seeCount(page.getByRole("article"), count);
 
 /** @param {Locator} parent @param {string} name */
 const pressIn = (parent, name) => click(parent.getByRole("button", { name, exact: true }));
@@ -44,8 +46,8 @@ export async function editWhileColleagueApproves(page, given) {
   await eventually(async () => assert.equal((await read(page, run)).status, "running"));
   await poll(page);
   await seeCards(page, 3);
-  assert.equal(await cards.nth(0).getByRole("textbox", { name: "amount" }).inputValue(), "12.50");
-  assert.equal(await cards.nth(1).getByLabel("Reason to deny").inputValue(), "Not this one");
+  await seeValue(cards.nth(0).getByRole("textbox", { name: "amount" }), "12.50");
+  await seeValue(cards.nth(1).getByLabel("Reason to deny"), "Not this one");
 
   // A page that is opened now finds the calls too.
   const [tab] = await Promise.all([page.waitForEvent("popup"), page.evaluate(() => void open(location.href))]);
@@ -76,8 +78,8 @@ export async function selectWhileColleagueDenies(page) {
   await dialog.getByLabel("Reason to deny").fill("Both are wrong");
   await asAda(page, run, "deny", { call_id: "call", why: "A duplicate" });
   await poll(page);
-  await eventually(async () => assert.equal(await page.locator("article").count(), 1));
-  assert.equal(await dialog.getByLabel("Reason to deny").inputValue(), "Both are wrong");
+  await seeCount(page.locator("article"), 1);
+  await seeValue(dialog.getByLabel("Reason to deny"), "Both are wrong");
   await press(page, "Deny 2 calls");
   await seeWarning(page, 'Denied 1 of 2 calls. Call 1: ada has already denied bank__pay ("A duplicate").');
 }
@@ -100,7 +102,7 @@ export async function fillQueue(page, given) {
   await eventually(async () => assert.equal((await read(page, late)).status, "suspended"));
   await poll(page);
   await seeOrders(first);
-  assert.equal(await reason.inputValue(), "Typed");
+  await seeValue(reason, "Typed");
   await follow(page, "Next page");
   await seeOrders([21, 0]);
 }
@@ -137,8 +139,8 @@ export async function findRunWithUnknownWrite(page) {
     await seeRows(page, 2);
   }
   const marked = page.getByRole("row").filter({ hasText: "completed, unknown write" });
-  assert.match(await marked.first().innerText(), /bank__lose/);
-  assert.equal(await marked.count(), 1);
+  await seeText(marked.first(), /bank__lose/);
+  await assertCount(marked, 1);
 }
 
 /** @type {Scenario} */
@@ -154,7 +156,7 @@ export async function editNumberAndDeny(page) {
     await card.getByRole("alert").getByText(error).waitFor();
   }
   await pressIn(card, "Cancel");
-  assert.equal(await card.getByLabel("Reason to deny").inputValue(), "Too much");
+  await seeValue(card.getByLabel("Reason to deny"), "Too much");
   await pressIn(card, "Deny");
   await see(page, "Denied by cho: Too much");
 }
@@ -251,7 +253,7 @@ export async function leaveDuringAnswer(page) {
   const field = page.getByRole("article").getByRole("textbox").first();
   await field.fill("A long answer");
   assert.match(await answering(page, "dismiss", () => follow(page, "Servers")), /Discard your edits/);
-  assert.equal(await field.inputValue(), "A long answer");
+  await seeValue(field, "A long answer");
 
   // The card stays for as long as the list cannot be loaded, but its input is no longer needed.
   await page.route(/waiting=true/, () => undefined);

@@ -1,7 +1,9 @@
 // Scenarios for demo_test.go.
 import assert from "node:assert/strict";
 import { geometryProblems } from "./geometry.js";
-import { editor, editorText, follow, followUp, press, say, see, seeFinished, seeRows, startRun, submit, visit, write } from "./helpers.js";
+import {
+  assertAbsent, assertCount, editor, editorText, eventually, follow, followUp, press, say, see, seeFinished, seeRows, startRun, submit, visit, write,
+} from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -52,7 +54,7 @@ export async function manageToken(page) {
   await visit(page, "tokens?tenant=initech");
   await press(page, "Create token");
   await submit(page, "Create", { Name: "ci", User: "deploy" });
-  const headers = { Authorization: "Bearer " + await page.getByLabel("New token").innerText() };
+  const headers = { Authorization: "Bearer " + await page.getByLabel("New token").innerText() }; // read once: it appears with its text
   const caller = () => page.request.get(new URL("/v1/caller", page.url()).href, { headers });
   assert.deepEqual((await (await caller()).json()).scope, { tenant: "initech", principal: "deploy" });
   await page.keyboard.press("Escape");
@@ -88,7 +90,7 @@ export async function noticeTallInput(page) {
   await visit(page, "runs");
   await press(page, "More filters");
   await page.getByRole("dialog").getByLabel("User").evaluate((input) => (input.style.flex = "1 1 15rem"));
-  assert.match((await page.evaluate(geometryProblems)).join(), /principal.* is 240 px tall/);
+  await eventually(async () => assert.match((await page.evaluate(geometryProblems)).join(), /principal.* is 240 px tall/));
   await page.keyboard.press("Escape");
 }
 
@@ -100,8 +102,9 @@ export async function pickTenant(page) {
   await page.keyboard.press("Enter");
   await see(page, "No server is known to be failing.");
   await page.getByRole("link", { name: "Runs", exact: true }).click();
+  await page.getByRole("heading", { name: "Runs", exact: true }).waitFor();
   await see(page, "globex/helpdesk");
-  assert.equal(await page.getByRole("cell", { name: "acme/" }).count(), 0);
+  await assertAbsent(page.getByRole("cell", { name: "acme/" }));
 }
 
 /**
@@ -121,14 +124,14 @@ export async function openFailures(page) {
     assert.ok(bar < 24, "no bar has failures");
     await plot.hover({ position: { x: (box.width * (bar + 0.5)) / 24, y: 50 } });
     await page.evaluate(() => new Promise(requestAnimationFrame));
-    count = Number(await chart.locator(".legend strong").innerText());
+    count = Number(await chart.locator(".legend strong").innerText()); // read once: the frame has been rendered
   }
   await page.mouse.down();
   await page.mouse.up();
   await page.waitForURL(/failed=true/);
   await page.getByRole("group", { name: "Runs" }).waitFor();
   await seeRows(page, count);
-  assert.equal(await page.locator("tbody .reason").count(), count);
+  await assertCount(page.locator("tbody .reason"), count);
 }
 
 /** @type {(route: string, ...texts: string[]) => (page: Page) => Promise<void>} */
@@ -172,7 +175,7 @@ const pages = {
     await visit(page, "runs?kind=gateway&q=delete_order&status=completed");
     await page.getByRole("row", { name: "refused" }).getByRole("link").first().click();
     await page.getByRole("status").getByText("refused").waitFor();
-    assert.equal(await page.getByText("completed").count(), 0);
+    await assertAbsent(page.getByText("completed"));
   },
   missing: view("nowhere", "Not found"),
   conversations: view("conversations", "First message"),
@@ -274,7 +277,7 @@ async function inspectDialogs(page, layout, save) {
  * @type {Scenario}
  */
 export async function inspect(page, { name, screenshots, axe }) {
-  if (await page.locator("dialog").count()) await page.keyboard.press("Escape");
+  if (await page.locator("dialog").count()) await page.keyboard.press("Escape"); // read once: the last page may have left one open
   if (name === "sign-in") await signOut(page);
   else if (pages[name]) await pages[name](page);
   else {
@@ -282,7 +285,8 @@ export async function inspect(page, { name, screenshots, axe }) {
     await page.locator(`nav a[aria-current][href="#/${name}"]`).waitFor({ state: "attached" });
   }
   await loaded(page);
-  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe);
+  const hasAxe = await page.evaluate(() => "axe" in window);
+  if (!hasAxe) await page.evaluate(axe);
   await page.mouse.move(0, 0);
   const problems = [];
   for (const [layout, width, colorScheme, options] of layouts) {

@@ -1,6 +1,6 @@
 // Scenarios for drafts_test.go.
 import assert from "node:assert/strict";
-import { capture, editor, editorText, follow, press, say, see, submit, visit, write } from "./helpers.js";
+import { capture, editor, editorText, eventually, follow, press, say, see, seeEqual, seeValue, submit, visit, write } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -43,7 +43,7 @@ export async function tryDraft(page, given) {
   await see(page, "Edited, now");
   await press(page, "Authorize"); // leaves the console and returns
   await see(page, "I read: Ann and Bob");
-  assert.equal(await editorText(page), edited);
+  await seeEqual(() => editorText(page), edited);
   await capture(page, given, "draft-chat");
 }
 
@@ -52,7 +52,7 @@ export async function keepEdits(page) {
   await follow(page, "Agents");
   await answer(page, false, () => press(page, "Sign out"));
   await follow(page, "a new agent");
-  assert.match(await editorText(page), /Be kind/);
+  await eventually(async () => assert.match(await editorText(page), /Be kind/));
 
   await press(page, "Publish desk");
   await page.getByRole("dialog").getByRole("group", { name: "Tenants reached" }).getByText("acme").waitFor();
@@ -60,7 +60,7 @@ export async function keepEdits(page) {
   await see(page, "There are no differences.");
   await write(editor(page), (await editorText(page)).replace("Be kind.", "Be quick."));
   await see(page, "+ instructions: Be quick.");
-  assert.deepEqual(await changedLines(page.getByRole("main")), ["- instructions: Be kind.", "+ instructions: Be quick."]);
+  await seeEqual(() => changedLines(page.getByRole("main")), ["- instructions: Be kind.", "+ instructions: Be quick."]);
 }
 
 /**
@@ -73,7 +73,7 @@ export async function publishAfterConflict(page) {
   const dialog = page.getByRole("dialog");
   await dialog.getByText("Another Version has been published").waitFor();
   await dialog.getByRole("alert").getByText("This has changed since you opened it.").waitFor();
-  assert.deepEqual(await changedLines(dialog), ["- instructions: Be formal.", "+ instructions: Be quick."]);
+  await seeEqual(() => changedLines(dialog), ["- instructions: Be formal.", "+ instructions: Be quick."]);
   await submit(page, "Publish");
   await see(page, "Published desk.");
 
@@ -82,7 +82,7 @@ export async function publishAfterConflict(page) {
   await dialog.getByLabel("From").selectOption({ index: 2 });
   await dialog.getByLabel("To", { exact: true }).selectOption({ index: 1 });
   await dialog.getByText("+ instructions: Be formal.").waitFor();
-  assert.deepEqual(await changedLines(dialog), ["- instructions: Be kind.", "+ instructions: Be formal."]);
+  await seeEqual(() => changedLines(dialog), ["- instructions: Be kind.", "+ instructions: Be formal."]);
   await press(page, "Close");
 
   await follow(page, "Definition");
@@ -100,7 +100,7 @@ export async function keepDialogEdits(page) {
   await value.fill("typed");
   for (const leave of [() => page.keyboard.press("Escape"), () => page.keyboard.press("Escape"), () => page.evaluate(() => history.back())]) {
     await answer(page, false, leave);
-    assert.equal(await value.inputValue(), "typed");
+    await seeValue(value, "typed");
   }
   await page.waitForURL(/#\/secrets$/);
   await answer(page, true, () => press(page, "Close"));
@@ -117,7 +117,7 @@ export async function confirmGrants(page, given) {
   await consent.check();
   await press(page, "Send the message");
   await page.getByRole("button", { name: "Authorize" }).waitFor();
-  assert.ok(await consent.isChecked());
+  await seeEqual(() => consent.isChecked(), true);
 }
 
 /**

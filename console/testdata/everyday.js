@@ -1,7 +1,7 @@
 // Scenarios for briefing_test.go: what goes slightly wrong in a chat every day. The fixture's model repeats each message.
 import assert from "node:assert/strict";
 import { text } from "node:stream/consumers";
-import { capture, messageBox, press, say, see, visit } from "./helpers.js";
+import { assertCount, assertLacks, capture, messageBox, press, say, see, seeEqual, seeValue, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -15,7 +15,8 @@ const attach = (page, files) => page.locator(".composer [type=file]")
  * @param {Page} page @param {string} input
  */
 async function ask(page, input) {
-  const earlier = await page.locator(".exchange").count();
+  await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
+  const earlier = await page.locator(".exchange").count(); // read once: the chat has loaded
   await say(page, input);
   await page.locator(".exchange").nth(earlier).getByRole("button", { name: "Regenerate" }).waitFor();
 }
@@ -48,7 +49,7 @@ export async function linkNamesakes(page) {
   assert.deepEqual([await contentOf(page, "first"), await contentOf(page, "second"), await contentOf(page, "third")], ["one", "two", "three"]);
   await page.reload();
   await page.getByRole("button", { name: "Regenerate" }).waitFor();
-  assert.equal(await page.locator("[aria-live]").textContent(), ""); // old answers are not announced
+  assert.equal(await page.locator("[aria-live]").textContent(), ""); // read once: old answers are not announced, even briefly
 }
 
 /** @type {Scenario} */
@@ -56,13 +57,13 @@ export async function continueLongAnswer(page, given) {
   await ask(page, "ramble on");
   const exchange = page.locator(".exchange").nth(2);
   await exchange.getByText("too long, so this answer is incomplete").waitFor();
-  assert.equal(await exchange.getByText("Once upon a").count(), 1);
-  assert.doesNotMatch(await exchange.innerText(), /could not answer|did not work|failed|Try again/);
+  await assertCount(exchange.getByText("Once upon a"), 1);
+  await assertLacks(exchange, /could not answer|did not work|failed|Try again/);
   await capture(page, given, "too-long");
   await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   await exchange.getByRole("button", { name: "Copy the answer" }).click();
   await see(page, "Copied the answer.");
-  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), "Once upon a");
+  await seeEqual(() => page.evaluate(() => navigator.clipboard.readText()), "Once upon a");
   await press(page, "Continue");
   await see(page, "I read: Continue from where you stopped.");
   await page.getByRole("button", { name: "Regenerate" }).waitFor();
@@ -73,10 +74,10 @@ export async function escapeEditor(page) {
   await page.getByRole("button", { name: "Edit", exact: true }).last().click();
   const editor = page.getByLabel("Edited message");
   await editor.dispatchEvent("keydown", { key: "Escape", isComposing: true });
-  assert.equal(await editor.count(), 1);
+  await assertCount(editor, 1);
   await page.keyboard.press("Escape");
   await editor.waitFor({ state: "detached" });
-  assert.equal(await page.locator(".exchange").last().locator(":focus").getAttribute("aria-label"), "Edit");
+  await seeEqual(() => page.locator(".exchange").last().locator(":focus").getAttribute("aria-label"), "Edit");
 }
 
 /** @type {Scenario} */
@@ -96,7 +97,7 @@ export async function explainUploadLimits(page) {
     }, files);
     await say(page, "read this");
     await page.getByRole("alert").getByText(error).waitFor();
-    assert.equal(await messageBox(page).inputValue(), "read this");
+    await seeValue(messageBox(page), "read this");
     for (const [name] of files) await press(page, "Remove " + name);
   }
   await page.route("**/messages", (route) => route.fulfill({ status: 413, body: "a proxy's page" }), { times: 1 });

@@ -1,7 +1,5 @@
 // Scenarios for evidence_test.go and roundtrip_test.go.
-import assert from "node:assert/strict";
-import { isInView } from "./geometry.js";
-import { capture, editor, follow, press, say, see, seeRows, submit, visit, write } from "./helpers.js";
+import { assertAbsent, capture, editor, follow, press, say, see, seeInView, seeRows, submit, visit, write } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -16,9 +14,6 @@ const seeClosed = (page) => dialog(page).waitFor({ state: "detached" });
 
 /** @param {Page} page @param {string} text */
 const seeInBar = (page, text) => page.locator(".notification").getByText(text).waitFor();
-
-/** @param {Page} page @param {string | RegExp} text */
-const assertAbsent = async (page, text) => assert.equal(await page.getByText(text).count(), 0, `the page shows ${text}`);
 
 /** @param {Page} page */
 const policyBox = (page) => dialog(page).getByRole("textbox", { name: "Policy" });
@@ -67,7 +62,7 @@ export async function loseSave(page) {
   await press(page, "Replace key");
   await submit(page, "Save", { Value: "second" });
   await dialog(page).getByText(noResponse).waitFor();
-  await assertAbsent(page, "Saved the secret");
+  await assertAbsent(page.getByText("Saved the secret"));
   await page.getByText("Reconnecting…").waitFor({ state: "detached" });
   await dialog(page).getByText(noResponse).waitFor();
 
@@ -84,7 +79,7 @@ export async function loseSave(page) {
   await press(page, "Replace key");
   await submit(page, "Save", { Value: "third" });
   await seeInBar(page, "Saved the secret key");
-  await assertAbsent(page, noResponse);
+  await assertAbsent(page.getByText(noResponse));
 }
 
 /** @type {Scenario} */
@@ -97,7 +92,7 @@ export async function testDesk(page) {
 /** @type {Scenario} */
 export async function seeMovedDesk(page, { url }) {
   await see(page, url);
-  await assertAbsent(page, "The server is reachable");
+  await assertAbsent(page.getByText("The server is reachable"));
 }
 
 /** @type {Scenario} */
@@ -119,7 +114,7 @@ export async function tryInTenant(page, given) {
   await page.getByLabel("Try it in the tenant").selectOption("globex");
   await see(page, "Its tools change that tenant's real data");
   const send = page.getByRole("button", { name: "Send the message" });
-  assert.ok(await send.evaluate(isInView), "the choice of a tenant has pushed the message box off the screen");
+  await seeInView(send); // the choice of a tenant must not push the message box off the screen
   await say(page, "hello");
   await see(page, "I read: hello");
   await page.reload();
@@ -147,7 +142,7 @@ export async function createClosedTenant(page, given) {
   await capture(page, given, "policy-effects");
   await submit(page, "Save");
   await seeClosed(page);
-  await assertAbsent(page, "can use no agent");
+  await assertAbsent(page.getByText("can use no agent"));
 }
 
 /** @type {Scenario} */
@@ -192,12 +187,12 @@ export async function followUsageLink(page) {
 export async function viewUsageAsAdmin(page) {
   await visit(page, "usage?by=user");
   await see(page, "acme/ann");
-  assert.equal(await page.getByRole("link", { name: "acme/ann" }).count(), 0);
+  await assertAbsent(page.getByRole("link", { name: "acme/ann" }));
   await follow(page, "acme/tia");
   await see(page, "from tia");
   await visit(page, "runs?principal=ann");
   await see(page, "You cannot see the Runs of another user.");
-  await assertAbsent(page, "from tia");
+  await assertAbsent(page.getByText("from tia"));
 }
 
 /** @type {Scenario} */

@@ -1,6 +1,6 @@
 // Scenarios for guard_test.go. They stop the page's clock before a button moves, so its pause lasts however slow the machine is.
 import assert from "node:assert/strict";
-import { click, eventually, post, press, see, seeFinished, visit } from "./helpers.js";
+import { assertAbsent, click, eventually, post, press, see, seeEqual, seeFinished, visit } from "./helpers.js";
 import { approveButton, hold, openList, poll, refund } from "./layout.js";
 
 /** @import { Locator, Page } from "playwright-core" */
@@ -46,8 +46,8 @@ async function assertIgnored(target, action = () => target.click({ force: true }
   const page = target.page();
   await action();
   await page.locator(".notification.warn").getByText("Nothing was decided, because the button had just appeared or moved.").waitFor();
-  assert.equal(await target.getAttribute("data-ignored"), "", "the action has missed the button");
-  assert.equal(await target.getAttribute("aria-disabled"), "true");
+  await seeEqual(() => target.getAttribute("data-ignored"), "", "the action has missed the button");
+  await seeEqual(() => target.getAttribute("aria-disabled"), "true");
   await button(page, "Dismiss").dispatchEvent("click"); // a dialog may cover it
 }
 
@@ -78,7 +78,7 @@ export async function insertCardAbove(page) {
   await poll(page);
   await cardOf(page, 1).waitFor();
   await assertIgnored(button(cardOf(page, 1), "Approve"));
-  assert.notDeepEqual(await centerOf(button(cardOf(page, 2), "Approve")), pointer);
+  await eventually(async () => assert.notDeepEqual(await centerOf(button(cardOf(page, 2), "Approve")), pointer));
   await assertIgnored(button(cardOf(page, 2), "Approve"));
   await page.unrouteAll({ behavior: "wait" });
   await approveAfterPause(page, run);
@@ -250,7 +250,7 @@ export async function scrollAndStream(page) {
  */
 async function clickAtOnce(target) {
   await target.click({ force: true });
-  assert.equal(await target.page().getByText("Nothing was decided").count(), 0, "the user's own choice has moved the button");
+  await assertAbsent(target.page().getByText("Nothing was decided"), "the user's own choice has moved the button");
 }
 
 /** @type {Scenario} */

@@ -1,6 +1,9 @@
 // Helpers for the browser scenarios. The Go tests call each scenario with a page and its arguments.
 import assert from "node:assert/strict";
-import { setTimeout } from "node:timers/promises";
+import { eventually, seeEqual } from "../../internal/testutil/browser/waiting.mjs";
+import { geometryProblems, isInView } from "./geometry.js";
+
+export * from "../../internal/testutil/browser/waiting.mjs";
 
 /** @import { Locator, Page } from "playwright-core" */
 /** @typedef {(page: Page, given: Record<string, string>) => Promise<string | string[] | void>} Scenario */
@@ -18,7 +21,7 @@ export const see = (page, text) => page.getByText(text).filter({ visible: true }
  */
 export async function click(button) {
   const ignored = button.and(button.page().locator("[data-ignored]"));
-  do await button.click(); while (await ignored.count().catch(() => 0)); // the click may have closed the page
+  do await button.click(); while (await ignored.count().catch(() => 0)); // read once: the click has set it, or closed the page
 }
 
 /** @param {Page} page @param {string | RegExp} name */
@@ -38,20 +41,18 @@ export async function post(page, token, route, data) {
 }
 
 /**
- * Repeats assertions until they hold, for elements that the page may be replacing while they are read.
- * @param {() => Promise<void>} check
+ * Waits until the open dialog, or else the page, has no problem with its layout.
+ * @param {Page} page @param {string} [message]
  */
-export async function eventually(check, timeoutMS = 30_000) {
-  const deadline = Date.now() + timeoutMS;
-  for (;;) {
-    try {
-      return await check();
-    } catch (error) {
-      if (Date.now() > deadline) throw error;
-    }
-    await setTimeout(100);
-  }
-}
+export const seeGoodLayout = (page, message) => seeEqual(() => page.evaluate(geometryProblems), [], message);
+
+/**
+ * Waits until some elements are on the screen together, and neither clipped nor covered.
+ * @param {...Locator} targets
+ */
+export const seeInView = (...targets) => eventually(async () => {
+  for (const target of targets) assert.ok(await target.evaluate(isInView), `${target} is not in view`);
+});
 
 /**
  * Saves a screenshot if the -screenshots flag is set.
@@ -87,7 +88,7 @@ export const editor = (page) => page.getByRole("textbox", { name: "Definition" }
 /** @param {Page} page */
 export const editorText = async (page) => {
   await editor(page).waitFor();
-  return (await page.locator(".cm-line").allTextContents()).join("\n");
+  return page.locator(".cm-line").allTextContents().then((lines) => lines.join("\n")); // read once: the editor appears with its text
 };
 
 /** @param {Page} page */
@@ -121,7 +122,7 @@ export async function sayNow(page, mode, input) {
  */
 async function sayAndTrace(page, input) {
   await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
-  const earlier = await page.locator(".exchange").count();
+  const earlier = await page.locator(".exchange").count(); // read once: the chat has loaded
   await say(page, input);
   await page.locator(".exchange").nth(earlier).getByRole("link", { name: "Trace" }).dispatchEvent("click"); // it moves while text streams
   await page.getByRole("heading", { name: "Timeline" }).waitFor();

@@ -1,17 +1,16 @@
 // Scenarios for languages_test.go.
 import assert from "node:assert/strict";
-import { geometryProblems } from "./geometry.js";
-import { capture, eventually, post, press, say, see, visit } from "./helpers.js";
+import { assertAbsent, assertLacks, capture, eventually, post, press, say, see, seeEqual, seeGoodLayout, seeText, visit } from "./helpers.js";
 
 /** @import { Locator, Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
 
 /**
- * Checks that some words appear on the screen in this order from left to right.
+ * Waits until some words appear on the screen in this order from left to right.
  * @param {Locator} parent @param {...string} words
  */
-async function assertLeftToRight(parent, ...words) {
-  const positions = await parent.evaluate((root, wanted) => wanted.map((word) => {
+async function seeLeftToRight(parent, ...words) {
+  const locate = () => parent.evaluate((root, wanted) => wanted.map((word) => {
     const walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
     while (walker.nextNode()) {
       const start = String(walker.currentNode.textContent).indexOf(word);
@@ -23,7 +22,10 @@ async function assertLeftToRight(parent, ...words) {
     }
     throw new Error(`${word} is missing from ${root.textContent}`);
   }), words);
-  assert.deepEqual(positions, positions.toSorted((a, b) => a - b), `${words} are at ${positions}`);
+  await eventually(async () => {
+    const positions = await locate();
+    assert.deepEqual(positions, positions.toSorted((a, b) => a - b), `${words} are at ${positions}`);
+  });
 }
 
 /** @param {string} json */
@@ -47,11 +49,11 @@ export async function readArguments(page, given) {
   const json = JSON.stringify({ values, lines: values.join("\n") });
   for (const sent of [json, toASCII(json)]) {
     await openChat(page, "shop__drop " + sent);
-    const shown = String(await page.getByLabel("Arguments of shop__drop").textContent());
+    const shown = String(await page.getByLabel("Arguments of shop__drop").textContent()); // read once: it must hide nothing from the start
     assert.deepEqual(JSON.parse(shown.replace("‹text 1›", "0")).values, values);
-    const text = String(await page.getByLabel("Text 1 of shop__drop").textContent());
+    const text = String(await page.getByLabel("Text 1 of shop__drop").textContent()); // read once: it must hide nothing from the start
     await page.getByRole("article").getByRole("button", { name: "Edit" }).click();
-    const edited = await page.getByLabel("Edited arguments").inputValue();
+    const edited = await page.getByLabel("Edited arguments").inputValue(); // read once: it must hide nothing from the start
     for (const lines of [shown.split("\n").slice(2), text.split("\n"), edited.split("\n").slice(2)]) {
       assert.deepEqual(values.filter((value, i) => lines[i].includes(value)), readable);
     }
@@ -61,11 +63,11 @@ export async function readArguments(page, given) {
   const first = JSON.stringify({ note: transfer, to: ["أحمد", 5, "علي", 7] });
   const second = JSON.stringify({ body: "Hello\n" + transfer, hidden: "\u200b" + transfer });
   await openChat(page, `shop__drop ${toASCII(first)} && shop__drop ${second}`);
-  await assertLeftToRight(page.getByLabel("Arguments of shop__drop").first(), "note", "SA22", "SA11", "حوّل");
-  await assertLeftToRight(page.getByLabel("Arguments of shop__drop").last(), "hidden", "SA22", "SA11", "حوّل", "\\u200b");
-  await assertLeftToRight(page.getByLabel("Text 1 of shop__drop"), "SA22", "SA11", "حوّل");
+  await seeLeftToRight(page.getByLabel("Arguments of shop__drop").first(), "note", "SA22", "SA11", "حوّل");
+  await seeLeftToRight(page.getByLabel("Arguments of shop__drop").last(), "hidden", "SA22", "SA11", "حوّل", "\\u200b");
+  await seeLeftToRight(page.getByLabel("Text 1 of shop__drop"), "SA22", "SA11", "حوّل");
   await press(page, "Decide several calls together");
-  await assertLeftToRight(page.getByLabel("Arguments of call 1"), "SA22", "SA11", "أحمد", "5", "علي", "7");
+  await seeLeftToRight(page.getByLabel("Arguments of call 1"), "SA22", "SA11", "أحمد", "5", "علي", "7");
   await capture(page, given, "arguments-arabic");
 }
 
@@ -116,21 +118,19 @@ const blockCases = `
 export async function readMarkdown(page, given) {
   await openChat(page, ["These cases", ...inlineCases.map(([source]) => source)].join("\n\n"));
   const answer = page.locator(".markdown");
-  const found = await answer.evaluate((root) => [...root.children].slice(1).map((line) => [...line.children].map((child) => child.textContent)));
-  assert.deepEqual(found, inlineCases.map((row) => row.slice(1)));
+  const read = () => answer.evaluate((root) => [...root.children].slice(1).map((line) => [...line.children].map((child) => child.textContent)));
+  await seeEqual(read, inlineCases.map((row) => row.slice(1)));
 
   await page.setViewportSize({ width: 1280, height: 1000 });
   await openChat(page, "These cases\n" + blockCases);
   await capture(page, given, "markdown-arabic");
-  await eventually(async () => {
-    const directions = await answer.evaluate((root) => [...root.children].map((block) => getComputedStyle(block).direction));
-    assert.deepEqual(directions, ["ltr", "rtl", "rtl", "ltr", "ltr", "rtl", "ltr"]);
-    assert.equal(await answer.locator("ul li:dir(ltr), ol li:dir(rtl)").count(), 0);
-    for (const words of [["SA11", "الحساب"], ["هاتف", "iPhone"], ["English", "!"], ["-", "15", "SA33", "Ann"], ["Paid", "محمد"], ["SA55", "SA44"]]) {
-      await assertLeftToRight(answer, ...words);
-    }
-    await assertLeftToRight(page.locator(".prompt"), "SA55", "SA44");
-  });
+  const directions = () => answer.evaluate((root) => [...root.children].map((block) => getComputedStyle(block).direction));
+  await seeEqual(directions, ["ltr", "rtl", "rtl", "ltr", "ltr", "rtl", "ltr"]);
+  await assertAbsent(answer.locator("ul li:dir(ltr), ol li:dir(rtl)"));
+  for (const words of [["SA11", "الحساب"], ["هاتف", "iPhone"], ["English", "!"], ["-", "15", "SA33", "Ann"], ["Paid", "محمد"], ["SA55", "SA44"]]) {
+    await seeLeftToRight(answer, ...words);
+  }
+  await seeLeftToRight(page.locator(".prompt"), "SA55", "SA44");
 }
 
 /**
@@ -138,11 +138,11 @@ export async function readMarkdown(page, given) {
  * @param {Page} page @param {Record<string, string>} given @param {string} name
  */
 async function checkReadable(page, given, name) {
-  assert.doesNotMatch(await page.locator("main").innerText(), /\\u[\da-f]{4}|U\+[\dA-F]{4}/);
+  await assertLacks(page.locator("main"), /\\u[\da-f]{4}|U\+[\dA-F]{4}/);
   for (const width of [375, 1280]) {
     await page.setViewportSize({ width, height: 800 });
     await capture(page, given, `${given.language}-${name}-${width}`);
-    assert.deepEqual(await page.evaluate(geometryProblems), []);
+    await seeGoodLayout(page);
   }
 }
 
@@ -150,7 +150,7 @@ async function checkReadable(page, given, name) {
 export async function payCustomer(page, given) {
   await visit(page, "chat?agent=bank");
   await say(page, given.request);
-  assert.equal(await page.locator("article legend").first().textContent(), given.question);
+  await seeText(page.locator("article legend").first(), given.question);
   await page.locator(".call").nth(2).waitFor(); // the earlier calls move the card when they appear
   await page.getByRole("radio").first().check();
   await checkReadable(page, given, "question");
@@ -161,7 +161,7 @@ export async function payCustomer(page, given) {
 
   await visit(page, "waiting");
   await page.getByLabel("Earlier result of ask_user").waitFor();
-  assert.equal(await sent.textContent(), JSON.stringify({ payee: given.payee, note: given.request }, null, 2));
+  await seeText(sent, JSON.stringify({ payee: given.payee, note: given.request }, null, 2));
   await checkReadable(page, given, "approval");
   await press(page, "Approve");
   await see(page, "No pending requests.");
@@ -170,7 +170,7 @@ export async function payCustomer(page, given) {
   await page.getByRole("button", { name: "Regenerate" }).waitFor();
   await see(page, "Approved by");
   await page.locator(".markdown strong").waitFor();
-  assert.equal(await page.locator(".markdown a").getAttribute("href"), "https://example.com/7");
+  await seeEqual(() => page.locator(".markdown a").getAttribute("href"), "https://example.com/7");
   await page.locator(".call summary").last().click();
   await page.getByLabel("What bank__pay returned").getByText(given.payee).waitFor();
   await checkReadable(page, given, "answer");
@@ -182,7 +182,7 @@ export async function payCustomer(page, given) {
   await page.getByRole("heading", { name: "Timeline" }).waitFor();
   await page.getByText("live", { exact: true }).waitFor({ state: "detached" }); // all records have arrived
   await page.getByRole("button", { name: "Context compacted" }).last().click();
-  const summary = await page.getByLabel("Summary of the context").textContent();
-  assert.deepEqual(summary?.split("\n").slice(1), [given.request]); // the first line tells the model how to search the history
+  const summary = async () => (await page.getByLabel("Summary of the context").textContent())?.split("\n").slice(1);
+  await seeEqual(summary, [given.request]); // the first line tells the model how to search the history
   await checkReadable(page, given, "summary");
 }

@@ -1,7 +1,9 @@
 // Scenarios for layout_test.go. They check by position what Cho can see beside the button that approves.
 import assert from "node:assert/strict";
-import { geometryProblems, isInView } from "./geometry.js";
-import { click, eventually, post, press, see, seeFinished, visit } from "./helpers.js";
+import { isInView } from "./geometry.js";
+import {
+  assertAbsent, assertCount, click, eventually, post, press, see, seeCount, seeEqual, seeFinished, seeGoodLayout, seeInView, seeText, seeTexts, visit,
+} from "./helpers.js";
 
 /** @import { Locator, Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -38,18 +40,13 @@ export const approveButton = (parent) => parent.getByRole("button", { name: "App
 /** @param {Locator} target */
 const scrollToBottom = (target) => target.evaluate((element) => element.scrollIntoView({ block: "end" }));
 
-/** @param {...Locator} targets */
-async function assertInView(...targets) {
-  for (const target of targets) assert.ok(await target.evaluate(isInView), `${target} is not in view on ${target.page().url()}`);
-}
-
 /**
  * Checks what is on the screen while a button is at its bottom. Parts of the page may still be loading, and move the button.
  * @param {Locator} button @param {...Locator} targets
  */
-const assertBeside = (button, ...targets) => eventually(async () => {
+const seeBeside = (button, ...targets) => eventually(async () => {
   await scrollToBottom(button);
-  await assertInView(button, ...targets);
+  for (const target of [button, ...targets]) assert.ok(await target.evaluate(isInView), `${target} is not in view`);
 });
 
 /** @param {Page} page @param {Record<string, string>} given @param {string} name */
@@ -79,11 +76,11 @@ export async function viewFourthRefund(page, given) {
   await visit(page, routes.chat);
   for (const screen of screens) {
     await page.setViewportSize(screen);
-    await eventually(() => assertInView(approveButton(card), sent)); // a chat scrolls to its end by itself
+    await seeInView(approveButton(card), sent); // a chat scrolls to its end by itself
   }
   await send(page, first, { input: "do not refund" });
   await poll(page);
-  const checkBlock = () => assertBeside(approveButton(card), sent, card.getByText("do not refund"), card.locator(".metadata"),
+  const checkBlock = () => seeBeside(approveButton(card), sent, card.getByText("do not refund"), card.locator(".metadata"),
     card.getByText("Arguments of desk__refund"));
   for (const [name, route] of Object.entries(routes)) {
     await visit(page, route);
@@ -91,15 +88,15 @@ export async function viewFourthRefund(page, given) {
       await page.setViewportSize(screen);
       await checkBlock();
       await captureScreen(page, given, name);
-      assert.equal(await earlier.count(), 0);
-      assert.deepEqual(await page.evaluate(geometryProblems), []);
-      assert.ok(await card.locator(".metadata").evaluate((line) => line.clientHeight < 30), "the metadata takes several lines");
+      await assertAbsent(earlier);
+      await seeGoodLayout(page);
+      await seeEqual(() => card.locator(".metadata").evaluate((line) => line.clientHeight < 30), true, "the metadata takes several lines");
     }
   }
   await card.getByText("3 earlier calls of this tool: 3 ok").click();
-  assert.equal(await earlier.count(), 3);
+  await assertCount(earlier, 3);
   await checkBlock();
-  assert.equal(await card.locator(".reminder").count(), 0);
+  await seeCount(card.locator(".reminder"), 0);
 }
 
 /** @type {Scenario} */
@@ -113,17 +110,17 @@ export async function missMessages(page, given) {
     await visit(page, `${view}/${run.run_id}`);
     for (const screen of screens) {
       await page.setViewportSize(screen);
-      await assertBeside(approveButton(card), reminder.getByText("desk__refund"));
-      assert.ok(await card.getByLabel("Arguments of desk__refund").evaluate((box) => box.clientHeight > innerHeight), "the arguments are cut");
+      await seeBeside(approveButton(card), reminder.getByText("desk__refund"));
+      await seeEqual(() => card.getByLabel("Arguments of desk__refund").evaluate((box) => box.clientHeight > innerHeight), true, "the arguments are cut");
       count++;
       const input = `do not refund ${count}`;
       await send(page, run, { input });
       await poll(page);
-      await assertBeside(approveButton(card), reminder.getByText(`${count} later message`));
-      assert.equal(await card.getByText(input).evaluate(isInView), false);
+      await seeBeside(approveButton(card), reminder.getByText(`${count} later message`));
+      assert.equal(await card.getByText(input).evaluate(isInView), false); // read once: the reminder is for a message that is out of view
       await captureScreen(page, given, "long-" + view);
       await click(approveButton(card));
-      await eventually(() => assertInView(card.getByText(input), card.getByRole("alert")));
+      await seeInView(card.getByText(input), card.getByRole("alert"));
       await captureScreen(page, given, "stopped-" + view);
     }
   }
@@ -139,7 +136,7 @@ export async function missMessages(page, given) {
   await poll(page);
   await card.getByText("please stop").waitFor();
   await click(approveButton(card));
-  await eventually(() => assertInView(card.getByText("please stop"), card.getByRole("alert")));
+  await seeInView(card.getByText("please stop"), card.getByRole("alert"));
   await approveButton(card).waitFor();
 }
 
@@ -149,9 +146,9 @@ export async function missRepeat(page) {
   await post(page, "cho", `/runs/${id}/approve`, { call_id: "call", wait: true });
   await poll(page);
   const card = page.getByRole("article").last();
-  await assertBeside(approveButton(card), card.locator(".reminder").getByText("already sent"));
+  await seeBeside(approveButton(card), card.locator(".reminder").getByText("already sent"));
   await click(approveButton(card));
-  await eventually(() => assertInView(card.locator(".notice"), card.getByRole("alert").filter({ hasText: "has just been sent" })));
+  await seeInView(card.locator(".notice"), card.getByRole("alert").filter({ hasText: "has just been sent" }));
   await click(approveButton(card));
   await card.waitFor({ state: "detached" });
   await visit(page, "run/" + id);
@@ -164,27 +161,27 @@ export async function selectRefundAmongTags(page, given) {
   const run = await hold(page, tags.toSpliced(13, 0, refund(4, 9000)));
   const dialog = await openList(page, run);
   await press(page, "Select all");
-  assert.equal(await dialog.getByLabel("Arguments of each call of desk__tag").textContent(), '{"label": "done", "notify": false}');
-  assert.equal(await dialog.getByLabel("Arguments of call 20").textContent(), '{"task": "T-19"}');
-  assert.equal(await dialog.getByLabel("Metadata of desk__tag").count(), 1);
-  assert.equal(await dialog.getByText("Every call of this tool needs approval.").count(), 1);
+  await seeText(dialog.getByLabel("Arguments of each call of desk__tag"), '{"label": "done", "notify": false}');
+  await seeText(dialog.getByLabel("Arguments of call 20"), '{"task": "T-19"}');
+  await assertCount(dialog.getByLabel("Metadata of desk__tag"), 1);
+  await assertCount(dialog.getByText("Every call of this tool needs approval."), 1);
   const approve = dialog.getByRole("button", { name: "Approve 20 calls", disabled: false });
   for (const screen of screens) {
     await page.setViewportSize(screen);
-    const height = await dialog.evaluate((list) => list.scrollHeight);
-    for (const top of [0, height]) {
+    const height = () => dialog.evaluate((list) => list.scrollHeight);
+    for (const top of [0, await height()]) {
       await dialog.evaluate((list, y) => list.scrollTo(0, y), top);
       await captureScreen(page, given, top === 0 ? "list-start" : "list-end");
     }
-    await assertInView(approve, dialog.getByText("19 × desk__tag, 1 × desk__refund (destructive)"));
-    assert.ok(height <= 2 * screen.height, `the list is ${height} px tall`);
-    assert.deepEqual(await page.evaluate(geometryProblems), []);
+    await seeInView(approve, dialog.getByText("19 × desk__tag, 1 × desk__refund (destructive)"));
+    await eventually(async () => assert.ok(await height() <= 2 * screen.height, "the list is taller than two screens"));
+    await seeGoodLayout(page);
   }
   await send(page, run, { input: "do not refund" });
   await click(approve);
-  await eventually(() => assertInView(dialog.getByText("do not refund"), dialog.getByRole("alert")));
+  await seeInView(dialog.getByText("do not refund"), dialog.getByRole("alert"));
   await captureScreen(page, given, "list-stopped");
-  await assertBeside(approve, dialog.getByText("1 later message above"));
+  await seeBeside(approve, dialog.getByText("1 later message above"));
 }
 
 /** @type {Scenario} */
@@ -197,7 +194,7 @@ export async function compareLookalikes(page, given) {
     'desk__refund {"order":1,"note":"a\\nb"}',
     'desk__refund {"order":1,"to":["\u05d0",5]}',
   ]));
-  assert.deepEqual(await dialog.getByLabel(/^(Arguments|Text \d) of /).allTextContents(), [
+  await seeTexts(dialog.getByLabel(/^(Arguments|Text \d) of /), [
     '{"x": "a,\\"y\\":{"}',
     '{"id": 12345678901234567890, "to": "a", "in": {"a": 1, "b": 2}}',
     '{"id": 12345678901234567891, "to": "a\\u200b", "in": {"a": 1, "b": 3}}',
@@ -224,15 +221,15 @@ export async function regenerateTwentyWrites(page, given) {
   await page.setViewportSize(screens[0]);
   const dialog = await openList(page, run);
   for (const parent of [dialog, page.locator("article")]) {
-    assert.equal(await parent.getByText("This call was already sent").count(), 15);
-    assert.equal(await parent.getByText("5 earlier calls of this tool could not be compared").count(), 5);
+    await assertCount(parent.getByText("This call was already sent"), 15);
+    await assertCount(parent.getByText("5 earlier calls of this tool could not be compared"), 5);
   }
   await press(page, "Select all");
-  await assertInView(dialog.getByText('"Select all" skips 20 calls: 5 not compared with all earlier calls, 15 already sent.'));
-  assert.equal(await dialog.getByRole("status").textContent(), "1 × desk__refund (destructive)");
+  await seeInView(dialog.getByText('"Select all" skips 20 calls: 5 not compared with all earlier calls, 15 already sent.'));
+  await seeText(dialog.getByRole("status"), "1 × desk__refund (destructive)");
   await captureScreen(page, given, "list-repeats");
   await dialog.getByRole("checkbox", { name: /^20\. / }).check();
-  await assertBeside(dialog.getByRole("button", { name: "Approve 2 calls" }), dialog.getByText("1 already sent", { exact: true }));
+  await seeBeside(dialog.getByRole("button", { name: "Approve 2 calls" }), dialog.getByText("1 already sent", { exact: true }));
   await press(page, "Select the skipped too");
-  await assertBeside(dialog.getByRole("button", { name: "Deny 21 calls" }), dialog.getByText("15 already sent", { exact: true }));
+  await seeBeside(dialog.getByRole("button", { name: "Deny 21 calls" }), dialog.getByText("15 already sent", { exact: true }));
 }

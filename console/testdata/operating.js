@@ -1,6 +1,6 @@
 // Scenarios for operating_test.go and supervision_test.go.
 import assert from "node:assert/strict";
-import { editor, follow, post, press, say, see, seeRows, setClock, submit, visit, write } from "./helpers.js";
+import { assertAbsent, assertCount, editor, follow, post, press, say, see, seeRows, seeValue, setClock, submit, visit, write } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -126,7 +126,7 @@ export async function viewOverviewAsAdmin(page) {
   for (const shown of ["€0.11", "None of your own connections is failing.", "None of your own Runs has failed.", "None of your own Runs waits"]) {
     await see(page, shown);
   }
-  assert.equal(await page.getByText(/No server is known to be failing|No Run has/).count(), 0);
+  await assertAbsent(page.getByText(/No server is known to be failing|No Run has/));
 }
 
 /** @type {Scenario} */
@@ -226,7 +226,7 @@ export async function keepEditOfDeletedSchedule(page) {
   await send(page, "oda", "DELETE", "/schedules/" + id);
   await page.waitForRequest("**/v1/schedules?*");
   await page.waitForRequest("**/v1/schedules?*"); // the previous response has been shown
-  assert.equal(await input.inputValue(), "a long text");
+  await seeValue(input, "a long text");
   page.once("dialog", (question) => question.accept());
   await press(page, "Close");
 }
@@ -296,7 +296,7 @@ export async function editShorthandAndName(page) {
   await press(page, "Publish desk");
   const dialog = page.getByRole("dialog");
   await dialog.getByText("+ instructions: Be kind.").waitFor();
-  assert.equal(await dialog.locator(".diff-line:is(.added, .removed)").count(), 1);
+  await assertCount(dialog.locator(".diff-line:is(.added, .removed)"), 1);
   await press(page, "Close");
 
   await write(editor(page), "name: helpdesk\nmodel: m1\n");

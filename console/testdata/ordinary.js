@@ -1,8 +1,7 @@
 // Scenarios for ordinary_test.go: what users do in Chat while nothing goes wrong.
 import assert from "node:assert/strict";
 import { openChat, openNewChat, received, seeCalls, seeIdle, signIn } from "./chatting.js";
-import { geometryProblems } from "./geometry.js";
-import { capture, eventually, follow, press, say, see, seeFinished, submit, visit } from "./helpers.js";
+import { assertAbsent, assertCount, capture, follow, press, say, see, seeEqual, seeFinished, seeGoodLayout, seeValue, submit, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -15,12 +14,12 @@ export async function thankDuringWrites(page, given) {
   await see(page, "waits for the next turn");
   await page.request.get(given.gate);
   await see(page, "I read: thanks");
-  assert.deepEqual((await page.locator(".call summary").allTextContents()).toSorted(), ["Hangok", "Noteput off for the new message"]);
-  assert.equal(await page.locator(".thread .badge.bad").count(), 0);
+  await seeEqual(async () => (await page.locator(".call summary").allTextContents()).toSorted(), ["Hangok", "Noteput off for the new message"]);
+  await assertAbsent(page.locator(".thread .badge.bad"));
   await capture(page, given, "put-off");
   await follow(page, "Trace");
   await page.locator(".waterfall").getByText("put off", { exact: true }).waitFor();
-  assert.equal(await page.locator("[data-failed=true], main .badge.bad").count(), 0);
+  await assertAbsent(page.locator("[data-failed=true], main .badge.bad"));
 }
 
 /**
@@ -33,15 +32,15 @@ export async function stopDuringWrite(page, { attempt }) {
   await seeCalls(page, [`Saverunningn: ${attempt}`]);
   await press(page, "Stop");
   await page.locator(".call summary", { hasText: /stopping…|unknown/ }).waitFor();
-  const buttons = await page.getByRole("button", { name: /^Stop/ }).allTextContents();
-  return [...buttons, await page.locator(".call .badge").textContent()].join(" ");
+  const buttons = await page.getByRole("button", { name: /^Stop/ }).allTextContents(); // read once: this state passes
+  return [...buttons, await page.locator(".call .badge").textContent()].join(" "); // read once: this state passes
 }
 
 /** @type {Scenario} */
 export async function readOutcome(page) {
   await seeIdle(page);
   await page.locator(".call summary", { hasText: /ok|unknown/ }).waitFor();
-  return await page.locator(".call .badge").textContent() ?? "";
+  return await page.locator(".call .badge").textContent() ?? ""; // read once: the outcome is final
 }
 
 /** @type {Scenario} */
@@ -51,7 +50,7 @@ export async function regenerateTwice(page) {
   await follow(page, "Trace");
   await seeFinished(page);
   await page.getByText("live", { exact: true }).waitFor({ state: "detached" }); // the page has the last record
-  assert.equal(await page.locator(".message").getByText("Here is my report.").count(), 1, "the Run's text must not repeat its step");
+  await assertCount(page.locator(".message").getByText("Here is my report."), 1, "the Run's text must not repeat its step");
   await follow(page, "Continue in Chat");
   await press(page, "Regenerate");
   await press(page, "Answer again");
@@ -82,7 +81,7 @@ export async function regenerateAfterRetry(page, given) {
 
   const all = "first\n\nsecond\n\nthird";
   await press(page, "Edit");
-  assert.equal(await page.getByRole("textbox", { name: "Edited message" }).inputValue(), all);
+  await seeValue(page.getByRole("textbox", { name: "Edited message" }), all);
   await press(page, "Cancel");
   await press(page, "Regenerate");
   await seeCalls(page, ["Hangok"], ".made summary");
@@ -112,7 +111,7 @@ async function editAndSeeTitle(page, input, title) {
   await press(page, "Send the edit");
   await page.getByLabel("Edited message").waitFor({ state: "detached" });
   await page.locator(".prompt").getByText(input.slice(-4)).waitFor();
-  await eventually(async () => assert.deepEqual(await page.locator("h1, .chat-list li").allInnerTexts(), [title, title]));
+  await seeEqual(() => page.locator("h1, .chat-list li").allInnerTexts(), [title, title]);
 }
 
 /** @type {Scenario} */
@@ -150,6 +149,7 @@ export async function signOutInChat(page) {
   const run = await openChat(page, "ann", "support", "hello");
   await press(page, "Menu");
   await press(page, "Sign out");
+  await page.getByLabel("Token").waitFor();
   assert.doesNotMatch(page.url(), /#/);
   await signIn(page, "sam");
   await page.locator(".welcome").waitFor();
@@ -169,12 +169,12 @@ export async function measureTouchTargets(page, given) {
   await openChat(page, "cho", "bank", "bank__note {} then bank__pay {}");
   await page.getByRole("article", { name: "bank__pay" }).waitFor();
   await capture(page, given, "touch");
-  assert.deepEqual(await small(), []);
-  assert.deepEqual(await page.evaluate(geometryProblems), []);
+  await seeEqual(small, []);
+  await seeGoodLayout(page);
   await press(page, "Conversations and menu");
   await press(page, /^Menu/);
   await capture(page, given, "touch-menu");
-  assert.deepEqual(await small(), []);
+  await seeEqual(small, []);
 }
 
 /** @type {Scenario} */
@@ -188,7 +188,7 @@ export async function actWhileAgentsLoad(page) {
     await control.click();
     clicked.resolve();
     await page.locator(".welcome").waitFor();
-    assert.ok(await control.evaluate((element) => element === document.activeElement), `${control} has lost the focus`);
+    assert.ok(await control.evaluate((element) => element === document.activeElement), `${control} has lost the focus`); // read once: it must never leave
     await page.unrouteAll({ behavior: "wait" });
   }
 }

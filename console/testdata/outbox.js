@@ -1,7 +1,7 @@
 // Scenarios for outbox_test.go.
 import assert from "node:assert/strict";
 import { openChat, openNewChat, received, request, seeCalls, seeIdle, seeReceived, sending, signIn, type } from "./chatting.js";
-import { capture, eventually, messageBox, post, press, say, see, visit } from "./helpers.js";
+import { assertCount, capture, eventually, messageBox, post, press, say, see, seeEqual, seeValue, visit } from "./helpers.js";
 
 /** @import { Page, Route } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -41,7 +41,7 @@ export async function typeQuickly(page, given) {
   await type(page, ...more); // meanwhile the page changes from the new chat to its conversation
   await seeReceived(page, "ann", [["aa3", "thanks", ...more]]);
   await see(page, /I read: m11/);
-  assert.equal(await messageBox(page).inputValue(), "");
+  await seeValue(messageBox(page), "");
 }
 
 /** @type {Scenario} */
@@ -54,7 +54,7 @@ export async function loseResponses(page) {
   await type(page, "three", "four");
   await see(page, "I read: four");
   assert.deepEqual(await received(page, "ann"), [["one", "two", "three", "four"]]);
-  assert.equal(await messageBox(page).inputValue(), "");
+  await seeValue(messageBox(page), "");
 }
 
 /** @type {Scenario} */
@@ -90,7 +90,7 @@ export async function reloadWithLostResponse(page) {
   await page.reload();
   await see(page, "I read: four");
   assert.deepEqual(await received(page, "ann"), [["one", "two", "three", "four"]]);
-  assert.equal(await messageBox(page).inputValue(), "");
+  await seeValue(messageBox(page), "");
 }
 
 /** @type {Scenario} */
@@ -101,7 +101,7 @@ export async function rejectFirstMessage(page) {
   await page.keyboard.type("three");
   await (await held()).fulfill({ status: 400, json: { error: { message: "This is not allowed." } } });
   await page.getByRole("alert").getByText("This is not allowed.").waitFor();
-  assert.equal(await messageBox(page).inputValue(), "one\ntwo\nthree");
+  await seeValue(messageBox(page), "one\ntwo\nthree");
   assert.deepEqual(await received(page, "ann"), [["hello"]]);
 }
 
@@ -130,7 +130,7 @@ export async function rejectRepeat(page) {
   await refuse(await repeat(), 403);
   await page.getByRole("alert").getByText(/may have arrived.*This is not allowed/).waitFor();
   await see(page, "I read: refund it");
-  assert.equal(await messageBox(page).inputValue(), "refund it");
+  await seeValue(messageBox(page), "refund it");
   await type(page, "", "thanks"); // the user sends it again nevertheless
   await seeLastReceived(page, ["hello", "refund it", "thanks"]);
 }
@@ -143,7 +143,7 @@ export async function resendWithLaterText(page) {
   await type(page, "refund it", "thanks");
   await refuse(await repeat(), 403);
   await page.getByRole("alert").getByText("may have arrived").waitFor();
-  assert.equal(await messageBox(page).inputValue(), "refund it\nthanks");
+  await seeValue(messageBox(page), "refund it\nthanks");
   await type(page, "");
   await seeLastReceived(page, ["hello", "refund it", "thanks"]);
 
@@ -155,7 +155,7 @@ export async function resendWithLaterText(page) {
     await card.getByText("Trying again").waitFor();
     await card.getByRole("button", { name: "Cancel sending" }).click();
   }
-  assert.equal(await messageBox(page).inputValue(), "two\none");
+  await seeValue(messageBox(page), "two\none");
   await page.unrouteAll({ behavior: "ignoreErrors" });
   await messageBox(page).fill("first\ntwo\none\none more"); // the last line only starts like a returned message
   await type(page, "");
@@ -171,7 +171,7 @@ export async function rejectRepeatElsewhere(page) {
   await visit(page, "runs");
   await page.getByRole("heading", { name: "Runs" }).waitFor();
   await refuse(route, 404);
-  assert.match(await page.locator(".notification").innerText(), /^Your message is back in its conversation.*may have arrived/);
+  assert.match(await page.locator(".notification").innerText(), /^Your message is back in its conversation.*may have arrived/); // read once: no other notification may come first
 }
 
 /** @type {Scenario} */
@@ -184,7 +184,7 @@ export async function delayRepeat(page) {
     if (status === 401) await signIn(page, "ann");
     await seeLastReceived(page, ["hello", "refund it", "thanks"]);
     await sending(page).first().waitFor({ state: "detached" });
-    assert.equal(await messageBox(page).inputValue(), "");
+    await seeValue(messageBox(page), "");
   }
 }
 
@@ -246,7 +246,7 @@ export async function stopWithMessageInOutbox(page) {
   await press(page, "Stop");
   await seeIdle(page);
   await sending(page).first().waitFor({ state: "detached" });
-  assert.equal(await messageBox(page).inputValue(), "and refund it");
+  await seeValue(messageBox(page), "and refund it");
 }
 
 /** @type {Scenario} */
@@ -274,7 +274,7 @@ export async function changeUserWithMessageInOutbox(page) {
   await (await upload()).fulfill({ status: 401, json: { error: { message: "The token has expired." } } });
   await signIn(page, "ann");
   await page.getByRole("button", { name: "Remove receipt.txt" }).waitFor();
-  assert.equal(await messageBox(page).inputValue(), "read this");
+  await seeValue(messageBox(page), "read this");
 }
 
 /** @type {Scenario} */
@@ -287,7 +287,7 @@ export async function writeBeforeConnectAppears(page) {
   await type(page, 'connect_server {"server":"crm"}', "thanks");
   await see(page, "I read: thanks");
   await seeCalls(page, ["Connect crmskipped"]);
-  assert.equal(await page.locator(".exchange").count(), 1); // the message has steered the Run, and cancelled nothing
+  await assertCount(page.locator(".exchange"), 1); // the message has steered the Run, and cancelled nothing
 }
 
 /** @type {Scenario} */
@@ -313,5 +313,5 @@ export async function writeOnOtherVersion(page, given) {
   await see(page, "I read: hello");
   await type(page, "one", "two");
   await see(page, "I read: two");
-  assert.deepEqual(await page.locator(".message.user .verbatim").allInnerTexts(), ["hello", "one", "two"]);
+  await seeEqual(() => page.locator(".message.user .verbatim").allInnerTexts(), ["hello", "one", "two"]);
 }

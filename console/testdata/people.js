@@ -1,7 +1,9 @@
 // Scenarios for people_test.go: the tasks of someone who uses an agent, builds one, or approves its calls.
 import assert from "node:assert/strict";
 import { geometryProblems } from "./geometry.js";
-import { capture, editor, follow, messageBox, press, say, see, submit, visit, write } from "./helpers.js";
+import {
+  assertAbsent, capture, editor, eventually, follow, messageBox, press, say, see, seeCount, seeEqual, seeRows, seeValue, submit, visit, write,
+} from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -23,14 +25,14 @@ export async function startChat(page, given) {
   await page.keyboard.type("<b>hello</b>");
   await messageBox(page).dispatchEvent("keydown", { key: "Enter", isComposing: true });
   await page.keyboard.press("Shift+Enter");
-  assert.equal(await messageBox(page).inputValue(), "<b>hello</b>\n");
+  await seeValue(messageBox(page), "<b>hello</b>\n");
   await page.keyboard.press("Enter");
   await see(page, "I read: <b>hello</b>");
   await idle(page);
   await page.keyboard.type("shop__find {}"); // without a click
   await page.keyboard.press("Enter");
   await see(page, "I read: a teapot");
-  assert.equal(await page.getByLabel("What shop__find returned").count(), 0);
+  await assertAbsent(page.getByLabel("What shop__find returned"));
   await page.locator("summary", { hasText: "Find <b>goods</b>" }).click();
   await page.getByLabel("What shop__find returned").getByText("a teapot").waitFor();
   await page.getByRole("navigation", { name: "Your conversations" }).getByRole("link", { name: "<b>hello</b>" }).waitFor();
@@ -57,8 +59,10 @@ export async function stopAndRegenerate(page, given) {
   await press(page, "Previous version");
   await see(page, "2 of 3");
   await press(page, "Next version");
-  const box = await messageBox(page).boundingBox();
-  assert.ok(box && box.y + box.height <= 800, "the composer has left the window");
+  await eventually(async () => {
+    const box = await messageBox(page).boundingBox();
+    assert.ok(box && box.y + box.height <= 800, "the composer has left the window");
+  });
 }
 
 /** @type {Scenario} */
@@ -81,7 +85,7 @@ export async function attachFiles(page) {
   await press(page, "Regenerate");
   await see(page, "2 of 2");
   await idle(page);
-  assert.deepEqual(await page.locator("figcaption .facts > :first-child").allInnerTexts(), ["chosen.txt", "dropped.txt", "pasted.txt"]);
+  await seeEqual(() => page.locator("figcaption .facts > :first-child").allInnerTexts(), ["chosen.txt", "dropped.txt", "pasted.txt"]);
 }
 
 /** @type {Scenario} */
@@ -134,7 +138,7 @@ export async function keepUnsentText(page) {
   await see(page, "This agent is not available to you.");
   await say(page, "hello");
   await page.getByRole("alert").getByText("nope").waitFor();
-  assert.equal(await messageBox(page).inputValue(), "hello");
+  await seeValue(messageBox(page), "hello");
   await page.getByRole("combobox", { name: "Agent" }).selectOption("support");
   await page.waitForURL(/agent=support/);
   await say(page, "hello");
@@ -143,7 +147,7 @@ export async function keepUnsentText(page) {
   await follow(page, "Trace");
   await follow(page, "Continue in Chat");
   await page.reload();
-  assert.equal(await messageBox(page).inputValue(), "half a thought");
+  await seeValue(messageBox(page), "half a thought");
 }
 
 /** @type {Scenario} */
@@ -174,7 +178,7 @@ export async function writeAgent(page, given) {
   await page.getByRole("alert").getByText(/Line 4: .*temprature.*did you mean "temperature"/).waitFor();
   await page.locator(".cm-lintRange-error").getByText("temprature").waitFor();
   await page.getByRole("button", { name: "Publish desk", disabled: true }).waitFor();
-  assert.equal(await page.locator(".diff-line.added").count(), 0);
+  await seeCount(page.locator(".diff-line.added"), 0);
   await capture(page, given, "invalid-definition");
 
   await write(editor(page), `name: desk\nmcp_servers: [{name: unused, url: "${given.unused}"}]\nmodel: {model: gpt-5, `);
@@ -234,7 +238,7 @@ export async function findProblems(page, given) {
   await capture(page, given, "problems");
   await follow(page, "server_unavailable");
   await page.getByRole("cell", { name: "archive" }).waitFor();
-  assert.equal(await page.locator("tbody tr").count(), 1);
+  await seeRows(page, 1);
 }
 
 /** @type {Scenario} */
@@ -258,7 +262,7 @@ export async function readCard(page, given) {
   await card.getByLabel("Earlier result of shop__paint").getByText('<b id="forged">bold</b>').waitFor();
   await card.getByRole("heading", { name: "The agent's own words" }).waitFor();
   await card.getByRole("blockquote").getByText("Next I call shop__drop.").waitFor();
-  assert.equal(await page.locator("#forged, main img").count(), 0);
+  await assertAbsent(page.locator("#forged, main img"));
   await capture(page, given, "approval-card");
 }
 

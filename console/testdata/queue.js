@@ -1,6 +1,6 @@
 // Scenarios for the order of Approvals, in states_test.go.
 import assert from "node:assert/strict";
-import { eventually, follow, post, see, visit } from "./helpers.js";
+import { eventually, follow, post, see, seeValue, visit } from "./helpers.js";
 import { poll } from "./layout.js";
 
 /** @import { Page } from "playwright-core" */
@@ -57,7 +57,7 @@ export async function pushCardOut(page) {
   await page.unrouteAll({ behavior: "wait" });
   await poll(page);
   await seeOrders(page, range(0, 20));
-  assert.equal(await page.getByLabel("Reason to deny").last().inputValue(), "Typed");
+  await seeValue(page.getByLabel("Reason to deny").last(), "Typed");
 }
 
 /** @type {Scenario} */

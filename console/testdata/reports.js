@@ -1,6 +1,6 @@
 // Scenarios for reports_test.go.
 import assert from "node:assert/strict";
-import { capture, follow, press, see, visit } from "./helpers.js";
+import { assertAbsent, capture, eventually, follow, press, see, seeEqual, seeText, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -9,8 +9,8 @@ export async function viewLongWait(page, given) {
   await visit(page, "run/run_slow");
   await see(page, "15m 0s");
   await see(page, "Download as a case");
-  const widths = await page.locator(".track i").evaluateAll((bars) => bars.map((bar) => Math.round(parseFloat(bar.style.width))));
-  assert.deepEqual(widths, [40, 20, 40], "two calls of one second surround an approval of 15 minutes");
+  const widths = () => page.locator(".track i").evaluateAll((bars) => bars.map((bar) => Math.round(parseFloat(bar.style.width))));
+  await seeEqual(widths, [40, 20, 40], "two calls of one second surround an approval of 15 minutes");
   await capture(page, given, "long-wait");
 }
 
@@ -46,7 +46,7 @@ export async function viewCacheUse(page, given) {
   await see(page, "60% of input from cache");
   await visit(page, "usage");
   for (const [column, want] of [["Uncached input", "100"], ["Cache reads", "600"], ["Cache writes", "300"], ["Input from cache", "60%"]]) {
-    assert.equal(await page.locator(`td[data-label="${column}"]`).textContent(), want);
+    await seeText(page.locator(`td[data-label="${column}"]`), want);
   }
   await capture(page, given, "cache");
 }
@@ -55,7 +55,7 @@ export async function viewCacheUse(page, given) {
 export async function viewBudgetPerUser(page, given) {
   await visit(page, "usage?tenant=acme");
   await see(page, "€0.50 for each user");
-  assert.equal(await page.getByText("No budget limits this usage").count(), 0);
+  await assertAbsent(page.getByText("No budget limits this usage"));
   await capture(page, given, "budget-per-user");
 }
 
@@ -71,8 +71,8 @@ export async function viewOlderRequest(page, given) {
 export async function viewChangedRequest(page, given) {
   await visit(page, "turn/run_changed?n=3");
   for (const line of ["Added tools: shop__order", "Removed tools: shop__drop", "Changed tools: shop__find"]) await see(page, line);
-  const change = await page.getByLabel("Change of the instructions").innerText();
-  assert.deepEqual(change.split("\n").filter(Boolean), ["-shop sells <b>tea</b>", "+shop sells coffee"]);
+  const changes = async () => (await page.getByLabel("Change of the instructions").innerText()).split("\n").filter(Boolean);
+  await seeEqual(changes, ["-shop sells <b>tea</b>", "+shop sells coffee"]);
   await page.getByLabel("Instructions", { exact: true }).getByText("shop sells coffee").waitFor();
   await capture(page, given, "changed-request");
 }
@@ -82,8 +82,8 @@ export async function viewSlowStart(page, given) {
   await visit(page, "run/run_cold");
   await see(page, "Short pauses between the steps add up to 30 ms.");
   await see(page, "Download as a case");
-  const rows = await page.locator("button.span").allInnerTexts();
-  assert.deepEqual(rows.map((row) => row.replaceAll(/\s+/g, " ")), [
+  const rows = async () => (await page.locator("button.span").allInnerTexts()).map((row) => row.replaceAll(/\s+/g, " "));
+  await seeEqual(rows, [
     "Waiting for a worker 3 s", "Connecting to servers 22 s", "Changing workers 5 s", "small 20 ms",
   ]);
   await press(page, "Connecting to servers 22 s");
@@ -103,7 +103,9 @@ export async function viewMenu(page, given) {
   await capture(page, given, "menu");
   for (const height of [500, 800]) {
     await page.setViewportSize({ width: 1280, height });
-    const box = await page.getByRole("button", { name: "Sign out" }).boundingBox();
-    assert.ok(box && box.y + box.height <= height, `Sign out is cut off at a height of ${height}`);
+    await eventually(async () => {
+      const box = await page.getByRole("button", { name: "Sign out" }).boundingBox();
+      assert.ok(box && box.y + box.height <= height, `Sign out is cut off at a height of ${height}`);
+    });
   }
 }

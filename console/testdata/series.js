@@ -1,6 +1,5 @@
 // Scenarios for series_test.go.
-import assert from "node:assert/strict";
-import { capture, post, press, say, see, visit } from "./helpers.js";
+import { capture, post, press, say, see, seeEqual, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -31,7 +30,7 @@ export async function endSeries(page) {
   await page.getByText("has approved up to").waitFor({ state: "detached" });
   await say(page, pay(3));
   const choice = page.getByLabel("Also approve this tool's next calls");
-  assert.equal(await choice.isChecked(), false);
+  await seeEqual(() => choice.isChecked(), false);
   await page.getByRole("article", { name: "bank__pay" }).getByRole("button", { name: "Edit" }).click();
   await choice.waitFor({ state: "detached" });
 }

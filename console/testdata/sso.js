@@ -1,6 +1,6 @@
 // Scenarios for sso_test.go. The provider's tokens last an hour, and the scenarios move the page's clock instead of waiting.
 import assert from "node:assert/strict";
-import { capture, follow, press, see, startRun, visit } from "./helpers.js";
+import { assertAbsent, capture, follow, press, see, startRun, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -65,7 +65,7 @@ export async function consentWhileSessionEnds(page, given) {
  */
 export async function changeRoles(page) {
   const menuEntry = page.getByRole("link", { name: "Administration" });
-  assert.equal(await menuEntry.count(), 0);
+  await assertAbsent(menuEntry);
   await page.route("**/v1/caller", async (route) => {
     const caller = await (await route.fetch()).json();
     await route.fulfill({ json: { ...caller, roles: [...caller.roles, "admin"] } });
@@ -95,7 +95,8 @@ export async function renewAndSignOut(page, given) {
 
   const [revocation] = await Promise.all([page.waitForResponse(given.issuer + "/token/revocation"), press(page, "Sign out")]);
   assert.equal(revocation.status(), 200);
-  assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []);
+  await see(page, "Sign in with SSO");
+  assert.deepEqual(await page.evaluate(() => Object.keys(sessionStorage)), []); // read once: nothing may outlast the session
 
   // Another user follows a link to the approval. The provider asks who that is, and the link's page opens.
   await page.goto(link);

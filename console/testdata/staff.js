@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { text } from "node:stream/consumers";
-import { geometryProblems } from "./geometry.js";
-import { capture, eventually, follow, messageBox, press, say, see, visit } from "./helpers.js";
+import {
+  assertAbsent, assertCount, assertLacks, capture, eventually, follow, messageBox, press, say, see, seeEqual, seeGoodLayout, seeValue, visit,
+} from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -20,7 +21,7 @@ const lastAnswer = (page) => page.locator(".exchange").last().locator(".markdown
  */
 async function echo(page, source) {
   await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
-  const earlier = await page.locator(".exchange").count();
+  const earlier = await page.locator(".exchange").count(); // read once: the chat has loaded
   await say(page, "this\n\n" + source);
   await page.locator(".exchange").nth(earlier).getByRole("button", { name: "Regenerate" }).waitFor();
 }
@@ -28,9 +29,6 @@ async function echo(page, source) {
 /** @param {Page} page @param {Record<string, string | Buffer>} files */
 const attach = (page, files) => page.locator(".composer [type=file]")
   .setInputFiles(Object.entries(files).map(([name, content]) => ({ name, mimeType: "application/octet-stream", buffer: Buffer.from(content) })));
-
-/** @param {Page} page */
-const shownText = (page) => page.locator(".chat-main").innerText();
 
 // Each of these is a paragraph that must appear exactly as it is written.
 const literal = [
@@ -81,7 +79,7 @@ export async function readMarkdown(page, given) {
   await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   await press(page, "Copy the code");
   await see(page, "Copied the code.");
-  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), program);
+  await seeEqual(() => page.evaluate(() => navigator.clipboard.readText()), program);
 }
 
 /** @type {Scenario} */
@@ -93,17 +91,17 @@ export async function followFileLinks(page, given) {
   await idle(page);
   await attach(page, { "chart.png": Buffer.from(given.png, "base64"), "x.svg": '<svg xmlns="http://www.w3.org/2000/svg"/>' });
   await echo(page, links);
-  await eventually(async () => assert.deepEqual(await lastAnswer(page).getByRole("link").allInnerTexts(), ["report", "drawing"]));
+  await seeEqual(() => lastAnswer(page).getByRole("link").allInnerTexts(), ["report", "drawing"]);
   await page.waitForFunction(() => /** @type {HTMLImageElement | null} */ (document.querySelector(".markdown img[alt=chart]"))?.naturalWidth === 1);
   const [download] = await Promise.all([page.waitForEvent("download"), lastAnswer(page).getByRole("link", { name: "report" }).click()]);
   assert.deepEqual([download.suggestedFilename(), await text(await download.createReadStream())], ["a b.csv", "a,b"]);
-  assert.deepEqual(await page.locator(".message .row .facts").allInnerTexts(), ["a b.csv\n3 bytes", "chart.png", "x.svg"]); // without media types
+  await seeEqual(() => page.locator(".message .row .facts").allInnerTexts(), ["a b.csv\n3 bytes", "chart.png", "x.svg"]); // without media types
   await capture(page, given, "files");
 
   await follow(page, "New chat");
   await see(page, "Write a message, or drop");
   await echo(page, links);
-  assert.equal(await lastAnswer(page).locator("a, img").count(), 0, "the files of another conversation are resolved");
+  await assertAbsent(lastAnswer(page).locator("a, img"), "the files of another conversation are resolved");
 }
 
 /** @type {Scenario} */
@@ -112,14 +110,17 @@ export async function editAttachments(page, given) {
   await see(page, "Write a message, or drop");
   await attach(page, { "kept.txt": "kept", "wrong.txt": "wrong" });
   await echo(page, "read these");
-  const [button, bubble] = [await page.getByRole("button", { name: "Edit" }).boundingBox(), await page.locator(".message.user").boundingBox()];
-  assert.ok(button && bubble && button.y >= bubble.y && button.y < bubble.y + bubble.height, "Edit is not beside the user's message");
+  await eventually(async () => {
+    const button = await page.getByRole("button", { name: "Edit" }).boundingBox();
+    const bubble = await page.locator(".message.user").boundingBox();
+    assert.ok(button && bubble && button.y >= bubble.y && button.y < bubble.y + bubble.height, "Edit is not beside the user's message");
+  });
   await press(page, "Edit");
   await capture(page, given, "edit");
   await press(page, "Remove wrong.txt");
   await press(page, "Send the edit");
   await see(page, "2 of 2");
-  assert.deepEqual(await page.locator("figcaption .facts").allInnerTexts(), ["kept.txt"]);
+  await seeEqual(() => page.locator("figcaption .facts").allInnerTexts(), ["kept.txt"]);
 }
 
 /** @type {Scenario} */
@@ -128,7 +129,8 @@ export async function retryFailure(page, given) {
   await say(page, "shop__find  {}");
   await page.getByRole("alert").getByText("The model could not answer.").waitFor();
   await page.locator(".call summary").getByText("Find <b>goods</b>").waitFor();
-  assert.doesNotMatch(await page.locator(".exchange > :not(.prompt)").allInnerTexts().then(String), /models\.internal|shop__find|Regenerate/);
+  const shown = await page.locator(".exchange > :not(.prompt)").allInnerTexts(); // read once: the details must never be shown unasked
+  assert.doesNotMatch(shown.join(), /models\.internal|shop__find|Regenerate/);
   await capture(page, given, "failed");
   await page.getByText("The model could not answer.").click();
   await see(page, "models.internal");
@@ -137,7 +139,7 @@ export async function retryFailure(page, given) {
   await press(page, "Try again");
   await see(page, "I read: a teapot");
   await idle(page);
-  assert.equal(await page.locator(".message.user").count(), 1);
+  await assertCount(page.locator(".message.user"), 1);
 }
 
 /** @type {Scenario} */
@@ -145,7 +147,7 @@ export async function stopAnswer(page, given) {
   await say(page, "pause here");
   await see(page, /^I read:\s*$/);
   await messageBox(page).fill("next");
-  assert.deepEqual(await page.locator(".composer").getByRole("button").evaluateAll((all) => all.map((one) => one.ariaLabel ?? one.textContent)),
+  await seeEqual(() => page.locator(".composer").getByRole("button").evaluateAll((all) => all.map((one) => one.ariaLabel ?? one.textContent)),
     ["Attach files", "Other ways to send", "Stop", "Send the message"]);
   await press(page, "Other ways to send");
   await capture(page, given, "ways-to-send");
@@ -156,7 +158,7 @@ export async function stopAnswer(page, given) {
   await page.reload();
   await see(page, "this answer is incomplete");
   await eventually(async () => assert.equal((await lastAnswer(page).innerText()).trim(), "I read:"));
-  assert.doesNotMatch(await shownText(page), /aborted/);
+  await assertLacks(page.locator(".chat-main"), /aborted/);
   await capture(page, given, "stopped");
 }
 
@@ -206,7 +208,7 @@ export async function catchUpWithOtherTab(page) {
   await page.getByRole("alert").getByText("continued elsewhere").waitFor();
   await see(page, "I read: fourth elsewhere");
   await press(page, "Cancel");
-  assert.equal(await page.locator(".versions").count(), 0, "a message has moved to an old branch");
+  await assertAbsent(page.locator(".versions"), "a message has moved to an old branch");
   // The stopped Run is now old enough to be shown without its steps.
   await page.reload();
   await page.locator(".exchange", { hasText: "Show the steps" }).getByText("this answer is incomplete").waitFor();
@@ -218,7 +220,7 @@ export async function surviveOutage(page, given) {
   await say(page, "during the outage");
   await page.evaluate(() => dispatchEvent(new Event("focus")));
   await page.waitForEvent("requestfailed", (request) => request.url().endsWith("/caller"));
-  assert.deepEqual(await page.locator(".error:not(.explained), .notice, .notification").allInnerTexts(), ["The runtime cannot be reached. Reconnecting…"]);
+  await seeEqual(() => page.locator(".error:not(.explained), .notice, .notification").allInnerTexts(), ["The runtime cannot be reached. Reconnecting…"]);
   await see(page, "The runtime has not confirmed this message.");
   await capture(page, given, "offline");
   await page.unrouteAll({ behavior: "wait" });
@@ -234,7 +236,7 @@ export async function findConversation(page, given) {
   await visit(page, "chat");
   await list(page).getByRole("link", { name: "order 99?" }).waitFor();
   assert.deepEqual((await list(page).getByRole("heading").allInnerTexts()).slice(0, 4), ["Today", "Yesterday", "Previous 7 days", "Previous 30 days"]);
-  assert.equal(await page.getByRole("navigation").count(), 1);
+  await assertCount(page.getByRole("navigation"), 1);
   await list(page).evaluate((one) => one.scrollTo(0, one.scrollHeight));
   await list(page).getByRole("link", { name: "order 119?" }).click();
   await see(page, "On its way.");
@@ -242,11 +244,11 @@ export async function findConversation(page, given) {
   await follow(page, "Trace");
   await follow(page, "Continue in Chat");
   await see(page, "Regenerate");
-  assert.equal(await list(page).evaluate((one) => one.scrollTop), position);
+  await seeEqual(() => list(page).evaluate((one) => one.scrollTop), position);
 
   await page.getByRole("searchbox").fill("ORDER 118");
   await list(page).getByRole("link", { name: "order 119?" }).waitFor({ state: "detached" });
-  assert.deepEqual(await list(page).getByRole("link").allInnerTexts(), ["Where is order 118?"]);
+  await seeEqual(() => list(page).getByRole("link").allInnerTexts(), ["Where is order 118?"]);
   await page.getByRole("searchbox").fill("its way");
   await see(page, "No title or first message matches.");
   await page.getByRole("searchbox").fill("");
@@ -268,14 +270,16 @@ export async function keepUnsentApart(page) {
   }
   for (const [i, place] of places.entries()) {
     await open(place);
-    assert.deepEqual([await messageBox(page).inputValue(), await chips.count()], ["", 0]);
+    assert.equal(await messageBox(page).inputValue(), ""); // read once: another chat's text must never appear
+    await assertAbsent(chips);
     await messageBox(page).fill(`text ${i}`);
     await attach(page, { [`${i}.txt`]: "private" });
   }
   await visit(page, "run/run_1");
   for (const [i, place] of places.entries()) {
     await open(place);
-    assert.deepEqual([await messageBox(page).inputValue(), await chips.allInnerTexts()], [`text ${i}`, [`${i}.txt`]]);
+    await seeValue(messageBox(page), `text ${i}`);
+    await seeEqual(() => chips.allInnerTexts(), [`${i}.txt`]);
   }
 
   // A message that fails after the user has left returns to its own conversation.
@@ -286,9 +290,10 @@ export async function keepUnsentApart(page) {
   await open(places[1]);
   await route.fulfill({ status: 400, json: { error: { message: "rejected" } } });
   await see(page, "Your message was not sent");
-  assert.equal(await messageBox(page).inputValue(), "text 1");
+  await seeValue(messageBox(page), "text 1");
   await open(places[0]);
-  assert.deepEqual([await messageBox(page).inputValue(), await chips.allInnerTexts()], ["text 0", ["0.txt"]]);
+  await seeValue(messageBox(page), "text 0");
+  await seeEqual(() => chips.allInnerTexts(), ["0.txt"]);
 }
 
 /** @type {Scenario} */
@@ -300,12 +305,12 @@ export async function usePhone(page, given) {
   await page.locator(".prompt").getByText("Where is order 3?").waitFor();
   await see(page, "Regenerate");
   await messageBox(page).pressSequentially("one\ntwo");
-  assert.equal(await messageBox(page).inputValue(), "one\ntwo");
+  await seeValue(messageBox(page), "one\ntwo");
   await press(page, "Send the message");
   await see(page, /I read: one\s*two/);
-  const [head, title] = [await page.locator(".chat-head").boundingBox(), await page.locator("h1").evaluate((one) => one.scrollWidth - one.clientWidth)];
-  assert.deepEqual([head?.y, title], [0, 0], "the page must have one header, which shows the whole title");
-  assert.deepEqual(await page.evaluate(geometryProblems), []);
+  await seeEqual(async () => (await page.locator(".chat-head").boundingBox())?.y, 0, "the page must have one header");
+  await seeEqual(() => page.locator("h1").evaluate((one) => one.scrollWidth - one.clientWidth), 0, "the header must show the whole title");
+  await seeGoodLayout(page);
   await capture(page, given, "phone");
   await press(page, "Conversations and menu");
   await capture(page, given, "phone-list");

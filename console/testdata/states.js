@@ -1,6 +1,6 @@
 // Scenarios for states_test.go. They check that the pages show the true state of each call and series. Ann's Runs wait, and Cho decides.
 import assert from "node:assert/strict";
-import { capture, eventually, post, press, see, seeFinished, visit } from "./helpers.js";
+import { assertCount, capture, eventually, post, press, see, seeCount, seeFinished, seeValue, visit } from "./helpers.js";
 import { openList, poll } from "./layout.js";
 
 /** @import { Page } from "playwright-core" */
@@ -41,7 +41,7 @@ export async function giveSeriesOnApprovals(page, given) {
   const run = await hold(page, pay(1));
   await visit(page, "waiting");
   await page.getByLabel("Also approve this tool's next calls").check();
-  assert.equal(await page.getByLabel("Number of calls").inputValue(), "1");
+  await seeValue(page.getByLabel("Number of calls"), "1");
   await page.getByLabel("Number of calls").selectOption("5");
   await press(page, "Approve");
   await seriesList(page).getByText("has approved up to 5 more calls").waitFor();
@@ -51,7 +51,7 @@ export async function giveSeriesOnApprovals(page, given) {
   await post(page, "ann", `/conversations/${run.run_id}/messages`, { input: pay(2), wait: true });
   await page.reload();
   await seriesList(page).getByText("has approved up to 4 more calls").waitFor();
-  assert.equal(await page.getByRole("button", { name: "End" }).count(), 1);
+  await assertCount(page.getByRole("button", { name: "End" }), 1);
   assert.deepEqual(await get(page, "eve", "/runs?series=true"), { runs: [] });
   await capture(page, given, "series-approvals");
 }
@@ -99,7 +99,7 @@ export async function denyBeforeCoveredCall(page, given) {
   await see(page, "The writes that waited for it and had no approval of their own are not sent either.");
   await seeFinished(page);
   await seeRow(page, 2, "refused");
-  assert.equal(await page.getByText("Not sent, because an earlier call of the same response was denied").count(), 2);
+  await assertCount(page.getByText("Not sent, because an earlier call of the same response was denied"), 2);
   await seeStep(page, "Waiting for approval", "which is checked again before it is sent");
 }
 
@@ -112,7 +112,7 @@ export async function endBeforeCoveredCall(page, given) {
   await page.request.get(given.gate);
   await press(page, "Approve");
   await page.getByRole("article", { name: "bank__pay" }).getByText("ended, because the user or an approver ended it").waitFor();
-  assert.equal(await page.locator(".call", { hasText: "order: 2" }).count(), 0);
+  await seeCount(page.locator(".call", { hasText: "order: 2" }), 0);
 }
 
 /** @type {Scenario} */

@@ -1,6 +1,6 @@
 // Scenarios for stopping_test.go.
 import assert from "node:assert/strict";
-import { answering, capture, eventually, follow, messageBox, post, press, say, see, visit } from "./helpers.js";
+import { answering, capture, eventually, follow, messageBox, post, press, say, see, seeCount, seeValue, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -42,7 +42,7 @@ export async function stopFromOtherVersion(page, given) {
   await see(page, "Your next message goes there.");
   await press(page, "Stop");
   await seeIdle(page);
-  assert.equal(await page.getByText("another version").count(), 0);
+  await seeCount(page.getByText("another version"), 0);
   await press(page, "Next version");
   await seeCalls(page, ["Hangunknown"]);
   await see(page, "stopped");
@@ -129,17 +129,17 @@ export async function reloadWhileFileIsRead(page) {
   await attach(page);
   await messageBox(page).click(); // a browser asks only after the user has interacted with the page
   await say(page, "What is this?");
-  await eventually(async () => assert.equal(await messageBox(page).inputValue(), ""));
+  await seeValue(messageBox(page), "");
   assert.match(await answering(page, "accept", () => page.reload()), /^beforeunload/);
   await seeIdle(page);
-  assert.equal(await messageBox(page).inputValue(), "What is this?");
+  await seeValue(messageBox(page), "What is this?");
 }
 
 /** @type {Scenario} */
 export async function leaveDuringEdit(page) {
   await edit(page, "A long correction");
   assert.match(await answering(page, "dismiss", () => follow(page, "New chat")), /Discard your edits/);
-  assert.equal(await page.getByLabel("Edited message").inputValue(), "A long correction");
+  await seeValue(page.getByLabel("Edited message"), "A long correction");
   await press(page, "Cancel");
 }
 

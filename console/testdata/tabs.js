@@ -1,6 +1,6 @@
 // Scenarios for tabs_test.go.
 import assert from "node:assert/strict";
-import { eventually, post, press, see, visit } from "./helpers.js";
+import { assertCount, eventually, post, press, see, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -29,7 +29,7 @@ export async function openSevenTabs(page) {
   await setHidden(page, false);
   await see(page, "I read: dropped");
   await see(page, "Approved by");
-  assert.equal(await page.locator(".call").count(), 1);
+  await assertCount(page.locator(".call"), 1);
 }
 
 /** @type {Scenario} */

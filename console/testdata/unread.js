@@ -1,6 +1,6 @@
 // Scenarios for unread_test.go.
 import assert from "node:assert/strict";
-import { capture, post, press, say, sayNow, see, visit } from "./helpers.js";
+import { assertAbsent, capture, post, press, say, sayNow, see, seeTexts, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -14,10 +14,10 @@ export async function stopWithUnreadMessages(page, given) {
   await see(page, "The call is still waiting for approval.");
   await sayNow(page, "Queue", "Goodbye");
   await page.locator(".exchange").nth(1).waitFor();
-  assert.equal(await page.locator(".unread").count(), 0); // the agent may still read them
+  await assertAbsent(page.locator(".unread")); // the agent may still read them
   await press(page, "Stop");
   await see(page, "The agent has not read these messages.");
-  assert.deepEqual(await page.locator(".unread .muted").allTextContents(), ["Thanks", "Goodbye"]);
+  await seeTexts(page.locator(".unread .muted"), ["Thanks", "Goodbye"]);
   await capture(page, given, "unread");
 }
 

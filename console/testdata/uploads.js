@@ -1,8 +1,7 @@
 // Scenarios for uploads_test.go: a phone on a slow link. Within a test, each continues from the one before.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
-import { geometryProblems } from "./geometry.js";
-import { capture, eventually, follow, messageBox, press, say, see, visit } from "./helpers.js";
+import { assertAbsent, assertCount, capture, eventually, follow, messageBox, press, say, see, seeEqual, seeGoodLayout, seeValue, visit } from "./helpers.js";
 
 /** @import { CDPSession, Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -36,7 +35,7 @@ async function throttle(page, uploadThroughput) {
 async function expectBackInComposer(page) {
   await sending(page).waitFor({ state: "detached" });
   await page.getByRole("button", { name: "Remove receipt.txt" }).waitFor();
-  assert.equal(await messageBox(page).inputValue(), question);
+  await seeValue(messageBox(page), question);
 }
 
 /**
@@ -65,13 +64,13 @@ async function sayAndHoldResponse(page, input) {
 }
 
 /**
- * Reloads the page, and returns the text in its message box.
- * @param {Page} page
+ * Reloads the page, and checks the text in its message box.
+ * @param {Page} page @param {string} text @param {string} [message]
  */
-async function textAfterReload(page) {
+async function seeAfterReload(page, text, message) {
   await page.reload();
   await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
-  return messageBox(page).inputValue();
+  await seeValue(messageBox(page), text, message);
 }
 
 /** @type {Scenario} */
@@ -83,13 +82,13 @@ export async function showProgress(page, given) {
   await startSlowUpload(page);
   await sending(page).getByText(question).waitFor();
   await sending(page).getByText("receipt.txt").waitFor();
-  assert.deepEqual(await page.evaluate(geometryProblems), []);
+  await seeGoodLayout(page);
   await capture(page, given, "upload-progress");
 
   // The message stays with its own conversation.
   await follow(page, "New chat");
   await see(page, "Write a message, or drop");
-  assert.equal(await sending(page).count(), 0);
+  await assertAbsent(sending(page));
   await page.goBack();
   assert.ok(await progress(page) < 1);
 }
@@ -105,8 +104,8 @@ export async function cancelUpload(page, given) {
   await capture(page, given, "upload-stalled");
   await press(page, "Cancel sending");
   await expectBackInComposer(page);
-  assert.equal(await page.locator(".composer .error, .offline, .notification").count(), 0);
-  assert.ok(await messageBox(page).evaluate((box) => box === document.activeElement));
+  await assertAbsent(page.locator(".composer .error, .offline, .notification"));
+  await seeEqual(() => messageBox(page).evaluate((box) => box === document.activeElement), true);
   await capture(page, given, "upload-cancelled");
 }
 
@@ -134,8 +133,8 @@ export async function finishUpload(page) {
   await press(page, "Try again to send");
   await sending(page).waitFor({ state: "detached" });
   await page.locator(".exchange", { hasText: question }).getByRole("button", { name: "Regenerate" }).waitFor();
-  assert.equal(await page.locator(".exchange").count(), 2, "a cancelled upload must deliver nothing");
-  assert.equal(await page.locator(".sending, .composer .error").count(), 0);
+  await assertCount(page.locator(".exchange"), 2, "a cancelled upload must deliver nothing");
+  await assertAbsent(page.locator(".sending, .composer .error"));
 }
 
 /** @type {Scenario} */
@@ -151,7 +150,7 @@ export async function cancelTooLate(page, given) {
   await page.locator(".composer .error").waitFor({ state: "detached" });
   await say(page, "bye");
   await see(page, "I read: bye");
-  assert.equal(await page.locator(".exchange").count(), 4);
+  await assertCount(page.locator(".exchange"), 4);
 }
 
 /** @type {Scenario} */
@@ -166,46 +165,49 @@ export async function readWideTable(page, given) {
   const tables = page.locator(".markdown .scroll");
   await tables.nth(1).waitFor();
   await page.locator(".exchange", { has: tables }).getByRole("button", { name: "Regenerate" }).waitFor();
-  const lines = await tables.first().getByRole("cell", { name: sentence }).evaluate((cell) => {
+  const countLines = () => tables.first().getByRole("cell", { name: sentence }).evaluate((cell) => {
     cell.scrollIntoView();
     const range = new Range();
     range.selectNodeContents(cell);
     return range.getClientRects().length;
   });
+  await eventually(async () => {
+    const lines = await countLines();
+    assert.ok(lines <= 4, `16 words take ${lines} lines`);
+  });
   await capture(page, given, "wide-table");
-  assert.ok(lines <= 4, `16 words take ${lines} lines`);
-  assert.ok(await tables.nth(1).evaluate((box) => box.scrollWidth <= box.clientWidth), "a table of two columns must still fit");
-  assert.deepEqual(await page.evaluate(geometryProblems), []);
+  await seeEqual(() => tables.nth(1).evaluate((box) => box.scrollWidth <= box.clientWidth), true, "a table of two columns must still fit");
+  await seeGoodLayout(page);
 }
 
 /** @type {Scenario} */
 export async function reloadDuringUpload(page) {
   await visit(page, "chat?agent=writer");
   await startSlowUpload(page);
-  assert.equal(await textAfterReload(page), question, "in a new chat");
+  await seeAfterReload(page, question, "in a new chat");
 
   await throttle(page, -1);
   await say(page, "hello");
   await see(page, "Regenerate");
   await startSlowUpload(page);
   await messageBox(page).fill("And the total?");
-  assert.equal(await textAfterReload(page), question + "\nAnd the total?", "in a conversation");
-  assert.equal(await page.locator(".exchange").count(), 1, "an interrupted upload must deliver nothing");
+  await seeAfterReload(page, question + "\nAnd the total?", "in a conversation");
+  await assertCount(page.locator(".exchange"), 1, "an interrupted upload must deliver nothing");
 }
 
 /** @type {Scenario} */
 export async function reloadAfterUpload(page) {
   await throttle(page, -1);
   const release = await sayAndHoldResponse(page, "thanks");
-  assert.equal(await textAfterReload(page), "", "Send would repeat a message that has arrived");
+  await seeAfterReload(page, "", "Send would repeat a message that has arrived");
   await release();
   await see(page, "I read: thanks");
-  assert.equal(await page.locator(".exchange").count(), 2);
+  await assertCount(page.locator(".exchange"), 2);
 
   // A message cannot be repeated without its files.
   await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea") });
   const releaseUpload = await sayAndHoldResponse(page, question);
-  assert.equal(await textAfterReload(page), question);
+  await seeAfterReload(page, question);
   await releaseUpload();
   await see(page, "It may have arrived.");
 }

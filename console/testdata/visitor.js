@@ -1,6 +1,6 @@
 // Scenarios for visitor_test.go, in which an operator tries a draft in another tenant.
 import assert from "node:assert/strict";
-import { press, say, see, visit } from "./helpers.js";
+import { assertAbsent, press, say, see, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -29,7 +29,7 @@ export async function approveOwnCall(page) {
   await page.getByRole("heading", { name: "Approvals" }).waitFor();
   await page.route("**/approve", (route) => route.fetch().then(() => route.abort()));
   await press(page, "Approve");
-  assert.match(await page.locator(".notification").innerText(), /^shop__drop is approved/);
+  assert.match(await page.locator(".notification").innerText(), /^shop__drop is approved/); // read once: no other notification may come first
   await visit(page, "agent/desk");
   await see(page, "I read: dropped");
 }
@@ -38,5 +38,5 @@ export async function approveOwnCall(page) {
 export async function awaitOtherApprover(page) {
   await tryInGlobex(page, "shop__drop {}");
   await see(page, "Someone else must approve the calls of your own Runs.");
-  assert.equal(await page.getByRole("button", { name: "Approve", exact: true }).count(), 0);
+  await assertAbsent(page.getByRole("button", { name: "Approve", exact: true }));
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/psych-systems/psych-go"
@@ -79,17 +78,12 @@ func TestChatPage_StreamsReconnectsAndApprovesInBrowser(t *testing.T) {
 		await page.getByText("<b>One").waitFor();`, []string{site.URL, api.URL}, nil)
 	api.CloseClientConnections()
 	close(resume)
-	var got []string
+	want := []string{"Refund my order.", "<b>One moment</b>", "refund needs approval: {}", "refund: ok", "3 messages", "Thanks.", "5 messages"}
 	tab.Do(`
 		await page.getByRole("button", {name: "Approve"}).click();
 		await page.getByLabel("Message").fill("Thanks.");
 		await page.getByRole("button", {name: "Send"}).click();
-		await page.getByText("5 messages").waitFor();
-		return page.locator("#log p").allTextContents();`, nil, &got)
-	want := []string{"Refund my order.", "<b>One moment</b>", "refund needs approval: {}", "refund: ok", "3 messages", "Thanks.", "5 messages"}
-	if !slices.Equal(got, want) {
-		t.Errorf("the page shows %q, want %q", got, want)
-	}
+		await seeTexts(page.locator("#log p"), given);`, want, nil)
 	tab.Do(`
 		await page.getByLabel("Message").fill("Refund my order.");
 		await page.getByRole("button", {name: "Send"}).click();

@@ -132,25 +132,14 @@ func TestUseChat_ApprovesStopsReloadsAndReconnectsInBrowser(t *testing.T) {
 	f.apis[0].EndStreams()
 	tab.Do(helpers+`await click("Reconnect");`, nil, nil)
 	f.release <- struct{}{}
-	var got []string
-	tab.Do(`
-		await page.getByText("I read: finished").waitFor();
-		return page.locator("[role=log] p").allTextContents();`, nil, &got)
 	want := []string{
 		"both", "shop__find: done", "shop__drop: done", "I read: dropped",
 		"ask", "ask_user: done", "I read: blue", // after a reload, request_input appears only for an open question
 		"slow", "Working.", "shop__slow: done", "I read: finished",
 	}
-	if !slices.Equal(got, want) {
-		t.Errorf("the page shows %q, want %q", got, want)
-	}
-	tab.Do(`
-		await page.reload();
-		await page.getByText("I read: finished").waitFor();
-		return page.locator("[role=log] p").allTextContents();`, nil, &got)
-	if !slices.Equal(got, want) {
-		t.Errorf("after a reload, the page shows %q, want %q", got, want)
-	}
+	const seeLog = `await seeTexts(page.locator("[role=log] p"), given);`
+	tab.Do(seeLog, want, nil)
+	tab.Do(`await page.reload();`+seeLog, want, nil)
 	f.wantRuns(4)
 
 	tab.Do(helpers+`

@@ -164,7 +164,7 @@ func TestOnDemand_GuideWorksInBrowser(t *testing.T) {
 		await press(page, "Connections");
 		await page.getByRole("button", { name: "Disconnect notion" }).waitFor();
 		await see(page, "needs a key");
-		if (await page.getByRole("button", { name: "Connect github" }).count()) throw new Error("a server without a login has a button");
+		await assertAbsent(page.getByRole("button", { name: "Connect github" }), "a server without a login has a button");
 	`)
 	step("wrote-again", `
 		await press(page, "Disconnect notion");
