@@ -2,7 +2,6 @@ package console_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
@@ -17,25 +16,26 @@ func TestChat_LetsItsUserRepeatAStoppedCall(t *testing.T) {
 	}
 	page := s.signIn("ann", drive.Look{})
 	reached := make(chan struct{})
-	s.shop.On(mcptest.CallOf("drop"), mcptest.Tell(reached).Then(mcptest.Delay(2*time.Second)).Once())
+	released := make(chan struct{})
+	s.shop.On(mcptest.CallOf("drop"), mcptest.Tell(reached).Then(mcptest.Until(released)).Once())
 	id := s.start("ann", "support", `shop__drop {"id":1}`)
 	<-reached
 	if err := s.runtime.As(ann.Scope).Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	var shown struct{ Edits, Unanswered int }
+	repeat := s.start("ann", "support", `shop__drop {"id":1}`)
+	close(released)
 	page.Do(`
 		await page.goto(given.url + "#/chat/" + given.id);
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByText("This call was already made").waitFor();
 		await card.getByText("This has already run. Run it again?").waitFor();
-		const edits = await card.getByRole("button", { name: "Edit" }).count();
-		const unanswered = await card.getByText(/no response|without a response/).count();
+		await assertAbsent(card.getByRole("button", { name: "Edit" }));
+		await assertAbsent(card.getByText(/no response|without a response/));
 		await card.getByRole("button", { name: "Run again" }).click();
 		await page.getByRole("button", { name: "Regenerate" }).waitFor();
-		return { edits, unanswered };
-	`, object{"url": s.url, "id": s.start("ann", "support", `shop__drop {"id":1}`)}, &shown)
-	if calls := len(s.shop.Requests("tools/call")); calls != 2 || shown.Edits > 0 || shown.Unanswered > 0 {
-		t.Errorf("the server got %d calls, and the card showed %+v", calls, shown)
+	`, object{"url": s.url, "id": repeat}, nil)
+	if calls := len(s.shop.Requests("tools/call")); calls != 2 {
+		t.Errorf("the server got %d calls, want 2", calls)
 	}
 }
