@@ -13,9 +13,9 @@ import (
 
 var (
 	// pageRead matches a call that returns the page's current content.
-	pageRead = regexp.MustCompile(`\.(all|allInnerTexts|allTextContents|count|innerText|inputValue|isChecked|isVisible|textContent)\(\)`)
+	pageRead = regexp.MustCompile(`\.(allInnerTexts|allTextContents|count|innerText|inputValue|isChecked|isVisible|textContent)\(\)`)
 	// assertedRead matches an assertion on a call that also has other uses, such as an action.
-	assertedRead = regexp.MustCompile(`\b(assert\.\w+|if )\(.*await .*\.(boundingBox|evaluate|evaluateAll|getAttribute)\(`)
+	assertedRead = regexp.MustCompile(`\b(assert\.\w+\(.*|if [(!]+)await .*\.(boundingBox|evaluate|evaluateAll|getAttribute)\(`)
 )
 
 // singleReads returns the numbers of the lines of a script that read the page once and give no reason. A read after "=>"

@@ -235,7 +235,7 @@ const list = (page) => page.getByRole("navigation", { name: "Your conversations"
 export async function findConversation(page, given) {
   await visit(page, "chat");
   await list(page).getByRole("link", { name: "order 99?" }).waitFor();
-  assert.deepEqual((await list(page).getByRole("heading").allInnerTexts()).slice(0, 4), ["Today", "Yesterday", "Previous 7 days", "Previous 30 days"]);
+  await seeEqual(async () => (await list(page).getByRole("heading").allInnerTexts()).slice(0, 4), ["Today", "Yesterday", "Previous 7 days", "Previous 30 days"]);
   await assertCount(page.getByRole("navigation"), 1);
   await list(page).evaluate((one) => one.scrollTo(0, one.scrollHeight));
   await list(page).getByRole("link", { name: "order 119?" }).click();
