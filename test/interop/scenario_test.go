@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -142,9 +143,8 @@ func testOversizedResponse(t *testing.T, h *fixture) {
 			}
 		}
 	}
-	if state := h.connection().State; state != "ready" {
-		t.Errorf("the connection is %s", state)
-	}
+	// A connection reports its state with a delay, which can be longer than this whole scenario.
+	harness.WaitUntil(t, "the connection to be ready", func() bool { return h.connection().State == "ready" })
 	c.finish()
 }
 
