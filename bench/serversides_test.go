@@ -85,7 +85,9 @@ func startJobServer(t testing.TB, binary, database string, peers *jobPeers, sett
 // goContestant builds the server in a directory. It is not a role of the test binary, whose size would count as its memory.
 func goContestant(t testing.TB, name, dir string) contestant {
 	binary := filepath.Join(t.TempDir(), filepath.Base(dir))
-	if output, err := exec.Command("go", "build", "-C", dir, "-o", binary, ".").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-C", dir, "-o", binary, ".")
+	build.Env = append(build.Environ(), "GOWORK=off") // a framework's server is a module outside the workspace
+	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building %s: %v\n%s", dir, err, output)
 	}
 	return contestant{name, func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
