@@ -1,4 +1,4 @@
-//go:build !quick
+//go:build sdk
 
 package mcptest_test
 

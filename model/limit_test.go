@@ -103,9 +103,7 @@ func TestGenerate_FailsOversizedJSONResponse(t *testing.T) {
 }
 
 func TestGenerate_FailsEndlessKeepAlives(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reads 512 MiB")
-	}
+	testenv.Heavy(t, "reads 512 MiB")
 	_, err := generateFrom(t, "chat", "text/event-stream", func(w io.Writer) {
 		comment := []byte(":" + strings.Repeat("x", 64<<10) + "\n\n")
 		for range 9000 {

@@ -110,7 +110,7 @@ func TestTraces_OneTraceAcrossProcesses(t *testing.T) {
 }
 
 func TestTraces_ProgramCallsAreChildSpans(t *testing.T) {
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{})
 	if err := box.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())

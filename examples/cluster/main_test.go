@@ -1,4 +1,4 @@
-//go:build !quick
+//testenv:gate This package has no quick test.
 
 package main
 

@@ -1,3 +1,5 @@
+//testenv:gate This package costs more to link than to run.
+
 // Package faults_test shows how to test an agent under injected faults.
 package faults_test
 

@@ -38,7 +38,7 @@ const runTimeout = 3 * time.Minute
 // usable returns a working sandbox. If there is none, it skips the test, or fails it in CI.
 func usable(t *testing.T, options bubblewrap.Options) *bubblewrap.Sandbox {
 	t.Helper()
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	made := bubblewrap.New(options)
 	if err := made.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())
@@ -49,7 +49,7 @@ func usable(t *testing.T, options bubblewrap.Options) *bubblewrap.Sandbox {
 // asUsers runs a test as the current user and, if that is root, as an unprivileged user too.
 func asUsers(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	t.Setenv(ownSecret, secretOfHost)
 	if os.Getenv(asOrdinary) != "" || os.Geteuid() != 0 {
 		test(t)

@@ -1,3 +1,5 @@
+//testenv:gate This package has no quick test.
+
 // Package clustertest injects faults into a real cluster and checks the results from outside.
 //
 // Each node is a process of the real binary in its own network namespace. The model, the MCP

@@ -213,7 +213,7 @@ func checkOffice(current *process, db *database, r release, peers *peers) {
 	execute(t, current.directory, testenv.RuntimeBinary(t), "eval", "office.yaml", "office-case.yaml")
 
 	t.Run("program", func(t *testing.T) {
-		testenv.Heavy(t, "needs bwrap")
+		testenv.Gate(t, "needs bwrap")
 		if err := bubblewrap.New(bubblewrap.Options{}).Usable(t.Context()); err != nil {
 			testenv.Unavailable(t, err.Error())
 		}

@@ -1,11 +1,11 @@
-//go:build !quick
-
 package conformance_test
 
 import (
 	"os"
 	"slices"
 	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // asClient is the environment variable that makes the test binary run as the client under test.
@@ -44,9 +44,7 @@ const (
 // TestRequiredScenarios runs the client scenarios that each revision requires, the unscored ones
 // added later, and the extensions.
 func TestRequiredScenarios(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts the official suite")
-	}
+	testenv.Heavy(t, "starts the official suite")
 	suite := install(t)
 	t.Parallel()
 	for _, revision := range []string{"2025-11-25", "2026-07-28"} {

@@ -1,3 +1,5 @@
+//testenv:gate This package has no quick test.
+
 // Package conformance runs the official MCP conformance suite against the runtime's client and its gateway.
 // Each skipped scenario is listed with a reason.
 //

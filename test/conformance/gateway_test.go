@@ -1,5 +1,3 @@
-//go:build !quick
-
 package conformance_test
 
 import (
@@ -21,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -120,9 +119,7 @@ var skippedChecks = map[string]string{
 // TestGateway_PassesApplicableScenarios runs the required and unscored server scenarios of each revision,
 // except the extensions.
 func TestGateway_PassesApplicableScenarios(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts the official suite")
-	}
+	testenv.Heavy(t, "starts the official suite")
 	suite := install(t)
 	t.Parallel()
 	at := openGateway(t)

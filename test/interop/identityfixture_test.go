@@ -87,7 +87,7 @@ type shopDeployment struct {
 }
 
 func newShopDeployment(t *testing.T) *shopDeployment {
-	testenv.Heavy(t, "runs the command")
+	testenv.Gate(t, "runs the command")
 	d := &shopDeployment{
 		t:         t,
 		directory: t.TempDir(),

@@ -1,3 +1,5 @@
+//testenv:gate This package has no quick test.
+
 // Package memory tests "runtime serve" with large results, attachments and streams under a
 // memory cap.
 //

@@ -1,3 +1,5 @@
+//testenv:gate This package has no quick test.
+
 // Package modelservers runs agents on real Ollama and llama.cpp servers.
 //
 // The tests of each model API load a model from package tinymodel, so they download nothing. TestTrainedModel downloads a

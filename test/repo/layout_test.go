@@ -12,7 +12,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 const module = "github.com/psych-systems/psych-go"
@@ -32,11 +35,15 @@ func within(path string) string {
 
 func isOurs(path string) bool { return path == module || strings.HasPrefix(path, module+"/") }
 
-func packages(t *testing.T) []listed {
-	t.Helper()
+var listPackages = sync.OnceValues(func() ([]byte, error) {
 	// Without a list of fields, the command would also hash every dependency to see which packages are stale.
 	const fields = "ImportPath,Dir,Doc,Imports,TestImports,XTestImports"
-	output, err := exec.CommandContext(t.Context(), "go", "list", "-e", "-json="+fields, "./...").Output()
+	return exec.Command("go", "list", "-e", "-tags=grpcnotrace,sdk", "-json="+fields, "./...").Output()
+})
+
+func packages(t *testing.T) []listed {
+	t.Helper()
+	output, err := listPackages()
 	if err != nil {
 		t.Fatalf("the packages cannot be listed: %v", err)
 	}

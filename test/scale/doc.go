@@ -1,3 +1,5 @@
+//testenv:gate This package costs more to link than to run.
+
 // Package scale produces the figures in README.md by simulating large clusters with
 // the production code.
 //

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -53,9 +54,7 @@ func TestWriteResources_PrunesHistory(t *testing.T) {
 
 func TestWriteResources_PrunesOldTombstones(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, db *database) {
-		if testing.Short() {
-			t.Skip("commits hundreds of writes")
-		}
+		testenv.Heavy(t, "commits hundreds of writes")
 		old := time.Now().Add(-registry.DeletionWindow - time.Minute)
 		resource := func(kind, name string, at time.Time, data string) journal.Resource {
 			return journal.Resource{ResourceKey: journal.ResourceKey{Kind: kind, Tenant: "acme", Name: name}, At: at, Data: []byte(data)}

@@ -1,3 +1,5 @@
+//testenv:gate This package costs more to link than to run.
+
 package main
 
 import (

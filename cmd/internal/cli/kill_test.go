@@ -252,6 +252,7 @@ func (h *killFixture) checkRecords(t *testing.T, label, records string) {
 }
 
 func TestServe_RecoversRunOfKilledProcess(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	h := newKillFixture(t)
 	dir := h.directory(t, "sqlite:psych.db")

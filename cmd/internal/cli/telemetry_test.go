@@ -10,9 +10,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 func TestServe_ExportsMetricsAndTraces(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	sent := make(chan string, 100)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

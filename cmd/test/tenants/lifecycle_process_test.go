@@ -53,7 +53,7 @@ type site struct {
 
 // newSite creates a deployment in which the token "root" has all roles and "file" belongs to acme.
 func newSite(t *testing.T) *site {
-	testenv.Heavy(t, "runs the command")
+	testenv.Gate(t, "runs the command")
 	s := &site{t: t, dir: t.TempDir(), env: []string{"HOST=127.0.0.1", "PATH=" + filepath.Dir(testenv.RuntimeBinary(t)) + ":" + os.Getenv("PATH")}}
 	s.plain = mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	s.authority, s.protected = harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})

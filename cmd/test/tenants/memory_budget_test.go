@@ -24,6 +24,7 @@ import (
 var memoryGlobex = messages.Scope{Tenant: "globex", Principal: "gus"}
 
 func TestBudget_WaitForMemoryDoesNotTimeOutCallOrBlockOtherTenants(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	const callTimeout, size = 15 * time.Second, 1 << 20
 	transports := map[string][]mcptest.Option{

@@ -1,5 +1,3 @@
-//go:build !quick
-
 package pgdatabase_test
 
 import (

@@ -89,7 +89,7 @@ func StartAt(tb testing.TB, host string) *Server {
 // find returns the directory of PostgreSQL's programs: from PATH, or else Debian's newest.
 func find(tb testing.TB) string {
 	tb.Helper()
-	testenv.Heavy(tb, "needs PostgreSQL")
+	testenv.Gate(tb, "needs PostgreSQL")
 	if path, err := exec.LookPath("initdb"); err == nil {
 		if target, err := filepath.EvalSymlinks(path); err == nil { // the other programs may not be linked
 			path = target

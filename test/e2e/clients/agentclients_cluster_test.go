@@ -78,6 +78,7 @@ func serveWaitsOnStore(t *testing.T, store journal.Store, models ...model.Port) 
 }
 
 func TestCluster_ExecutesARunOnTheNodeOfItsWaitingCaller(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	other := &nodeModel{Port: waitFixture{}}
 	near := serveWaitsOnNodes(t, waitFixture{}, other)[0]
@@ -196,6 +197,7 @@ func (s *pollCountingStore) Orphans(ctx context.Context, now time.Time, limit in
 
 // A poll that follows each watch would compete with the caller's node for a Run that has just got its decision.
 func TestCluster_PollsOnlyForAWatcherThatDoesNotExecuteTheRun(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	const runs, regularInterval = 40, 500 * time.Millisecond
 	port := make(pausingModel)

@@ -55,6 +55,7 @@ func (f *protocolFixture) wantDownload(what, url string, size int) {
 }
 
 func TestFiles_ReachEveryProtocol(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	testenv.Bulky(t)
 	f := newProtocolFixture(t)
 	const large = 600 << 10

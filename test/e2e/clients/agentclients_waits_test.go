@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -215,6 +216,7 @@ func checkSelfApprover(e *exchange, p protocol) {
 
 // Every protocol shows every kind of wait, and takes each of its decisions unless it has an exemption.
 func TestProtocols_CoverEveryWaitAndDecision(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	for _, row := range waitkind.Table {
 		if row.Deniable {

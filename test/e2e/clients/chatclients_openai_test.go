@@ -1,4 +1,4 @@
-//go:build !quick
+//go:build sdk
 
 package clients_test
 
@@ -259,4 +259,14 @@ func TestOpenAI_RegeneratesAfterPredecessorIsDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.complete(dialog("one", "shown", "history"), "one|shown|history", inThread, option.WithHeader("Idempotency-Key", "k"))
+}
+
+func TestOpenAI_OnPostgres(t *testing.T) {
+	repeatOnPostgres(t,
+		TestOpenAI_ThreadUsesJournalAndBranchesOnEdit,
+		TestOpenAI_LoneMessageRepeatsUntilItsRunIsDelivered,
+		TestOpenAI_NewMessageCancelsWaitingRun,
+		TestOpenAI_DisconnectCancelsUnlessKeyed,
+		TestOpenAI_RegeneratesAfterPredecessorIsDeleted,
+	)
 }

@@ -1,5 +1,3 @@
-//go:build !quick
-
 package clients_test
 
 import (
@@ -14,19 +12,9 @@ import (
 	"github.com/psych-systems/psych-go/journal/postgres"
 )
 
-// TestPostgres repeats the tests that depend on the store, each with its own database on one server.
+// TestPostgres repeats the tests that depend on the store.
 func TestPostgres(t *testing.T) {
-	server := postgrestest.Start(t)
-	defer func() { newStore = harness.NewStore }()
-	newStore = func(t testing.TB) journal.Store {
-		store, err := postgres.Open(t.Context(), server.Database())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { store.Close() })
-		return store
-	}
-	for _, test := range []func(*testing.T){
+	repeatOnPostgres(t,
 		TestNodeClients,
 		TestThreads_AreIsolated,
 		TestThreads_AreListedTitledAndDeleted,
@@ -41,11 +29,6 @@ func TestPostgres(t *testing.T) {
 		TestCommentary_ThatARetryRewordsFollowsAsAParagraph,
 		TestNotice_SaysThatAMessageWasDropped,
 		TestLanguages_UsersAndModelsReadLetters,
-		TestOpenAI_ThreadUsesJournalAndBranchesOnEdit,
-		TestOpenAI_LoneMessageRepeatsUntilItsRunIsDelivered,
-		TestOpenAI_NewMessageCancelsWaitingRun,
-		TestOpenAI_DisconnectCancelsUnlessKeyed,
-		TestOpenAI_RegeneratesAfterPredecessorIsDeleted,
 		TestResult_PrecedesNextMessage,
 		TestResult_ReplacesContextAndTools,
 		TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery,
@@ -55,7 +38,22 @@ func TestPostgres(t *testing.T) {
 		TestBackendFunction_TakesNoResultFromChat,
 		TestNotice_ContinuesConversationWithoutThread,
 		TestNotice_OfAnotherScopeOrSpecIsPlainText,
-	} {
+	)
+}
+
+// repeatOnPostgres runs tests as subtests, each with its own database on one server.
+func repeatOnPostgres(t *testing.T, tests ...func(*testing.T)) {
+	server := postgrestest.Start(t)
+	defer func() { newStore = harness.NewStore }()
+	newStore = func(t testing.TB) journal.Store {
+		store, err := postgres.Open(t.Context(), server.Database())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { store.Close() })
+		return store
+	}
+	for _, test := range tests {
 		name := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
 		t.Run(name[strings.LastIndex(name, ".Test")+len(".Test"):], test)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -165,6 +166,7 @@ var (
 )
 
 func TestSDKRetry_IsRejectedOnlyIfItCouldRepeatAWrite(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	const rejected, joined, second = "400 with 1 Runs", "200 with 1 Runs", "200 with 2 Runs"
 	continues := []string{"Psych-Disconnect", "continue"}

@@ -118,6 +118,7 @@ func (hangingFollower) Generate(ctx context.Context, request model.Request, _ fu
 }
 
 func TestUnmarkedRetry_IsRejectedAfterALongDeadline(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		f := newRetryFixture(t, "host", func(o *psych.Options) { o.Model = psych.UseModel(hangingFollower{}) })
@@ -179,6 +180,7 @@ func TestUnmarkedRetry_CostsAFirstAttemptOneSearch(t *testing.T) {
 }
 
 func TestMarkedRetry_DoesNotPageThroughALongDeadline(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		f := newRetryFixture(t, "host")

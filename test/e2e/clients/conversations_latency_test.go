@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/model"
@@ -128,6 +129,7 @@ func (n relayedNode) expectFewPolls() {
 }
 
 func TestPostgres_NeedsFewRoundTripsAfterAPause(t *testing.T) {
+	testenv.Heavy(t, "counts round trips on the real clock")
 	t.Parallel()
 	server := postgrestest.Start(t)
 	for name, url := range map[string]string{"direct": server.Database(), "pooled": server.PgBouncer()(server.Database())} {

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -244,6 +245,7 @@ func TestSendMetadata_GatewayCallSendsNothing(t *testing.T) {
 }
 
 func TestSendMetadata_MessageWithOtherValuesIsQueuedInsteadOfSteering(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	for _, test := range []struct {
 		metadata string
 		// queued is what the message's own Run sends, or "" if the message must steer.

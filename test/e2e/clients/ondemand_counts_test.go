@@ -127,7 +127,7 @@ func TestOnDemand_ManyMissingSecretsDoNotDelayATurn(t *testing.T) {
 }
 
 func TestOnDemand_StatementsOnPostgres(t *testing.T) {
-	testenv.Heavy(t, "needs PostgreSQL")
+	testenv.Gate(t, "needs PostgreSQL")
 	t.Parallel()
 	relay := nettest.NewPostgresRelay(t, postgrestest.Start(t).Database())
 	store, err := postgres.Open(t.Context(), relay.URL)

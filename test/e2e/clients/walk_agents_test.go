@@ -1,3 +1,5 @@
+//testenv:race
+
 package clients_test
 
 import (

@@ -49,6 +49,7 @@ type quietStep struct {
 }
 
 func TestWalk_RandomQuiet(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	t.Parallel()
 	walks := randomQuietWalks(harness.Seed(t), countOfWalks(t, 36))
 	var total quietResult
@@ -90,6 +91,7 @@ func TestWalk_QuietAgainstTheLastRelease(t *testing.T) {
 
 // The invariants prove nothing unless the steps really meet a write in flight or a wait, in every protocol.
 func TestWalk_QuietSituations(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	for name, situation := range map[string]struct {
 		steps                  string

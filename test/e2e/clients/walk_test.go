@@ -1,3 +1,5 @@
+//testenv:race
+
 package clients_test
 
 import (
@@ -58,11 +60,13 @@ func walkInVirtualTime(t *testing.T, steps []walkStep) (broken []string, counts 
 // model that repeats every lost write. Besides the guarantees, it checks that no write overlaps with another call of its
 // response, or overtakes one. A failure prints its shortest steps, which you can add to TestWalk_KnownFaults.
 func TestWalk_Random(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	t.Parallel()
 	walkRandomly(t, walkInVirtualTime, countOfWalks(t, 25))
 }
 
 func TestWalk_RandomOnPostgres(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	testenv.LargePeer(t, "walks in real time")
 	server := postgrestest.Start(t)
 	onPostgres := func(t *testing.T, steps []walkStep) (broken []string, counts hindrances) {
@@ -86,6 +90,7 @@ func TestWalk_RandomOnPostgres(t *testing.T) {
 
 // Each of these walks once broke a guarantee, or takes steps that a random one rarely takes in that order.
 func TestWalk_KnownFaults(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	for name, steps := range map[string]string{
 		"a stopped program":                    "send program respond respond hang; cancel; send single",

@@ -1,3 +1,5 @@
+//testenv:gate This package starts other processes in most tests.
+
 package commands_test
 
 import (

@@ -4,13 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
 func TestRun_SkipsSilentOptionalServerByDefault(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a turn waits three seconds for an optional server")
-	}
+	testenv.Gate(t, "waits three seconds for an optional server")
 	t.Parallel()
 	p := newProject(t, map[string]string{"mcp.json": `{"mcpServers": {"silent": {"command": "sh", "args": ["-c", "while read x; do :; done"]}}}`})
 	p.run(0, "init", "--from", "mcp.json")

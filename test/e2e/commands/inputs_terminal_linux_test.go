@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -101,9 +102,7 @@ func TestRun_LeavesOrCancelsAtPrompt(t *testing.T) {
 }
 
 func TestRun_WaitsForOptionalServerThatDownloads(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the first report of a slow start takes five seconds")
-	}
+	testenv.Gate(t, "waits five seconds for the first report of a slow start")
 	t.Parallel()
 	self, err := os.Executable()
 	check(t, err)

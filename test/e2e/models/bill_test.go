@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/bill"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // The meter counts bytes, so its figures do not depend on the machine.
 func TestBill_StaysNearFloorAndRepeatsEachPrefix(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	for _, id := range []string{bill.GPT, bill.Claude} {
 		for _, workload := range bill.Workloads(id) {
@@ -122,6 +124,7 @@ func TestMeter_RenewsAnEntryThatIsOnlyRead(t *testing.T) {
 
 // The guide on models and the project of "runtime init" give this advice.
 func TestBill_OneHourPaysFromOnePause(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	names := []string{"one chat", "pauses and `cache_ttl: 1h`", "one pause", "pauses"}
 	costs := map[string]float64{}

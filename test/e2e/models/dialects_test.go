@@ -130,6 +130,7 @@ func TestDialects_RecoverBySummarizing(t *testing.T) {
 // The primary fails in the middle of a tool loop. The fallback must accept a history with
 // foreign call IDs and without its own signatures, and must not see the primary's state.
 func TestFallback_BetweenAllProviders(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	eachDialect(t, func(t *testing.T, from dialect) {
 		eachDialect(t, func(t *testing.T, to dialect) {

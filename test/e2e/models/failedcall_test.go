@@ -159,7 +159,7 @@ func TestFailedCall_OfASubAgentIsMarkedUnlessOneOfItsWritesIsUnknown(t *testing.
 
 func TestFailedCall_OfAProgramIsMarkedUnlessOneOfItsWritesIsUnknown(t *testing.T) {
 	t.Parallel()
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{})
 	if err := box.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())

@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/ratelimited"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -226,6 +227,7 @@ func TestRateLimit_QueuedRunShowsItsWaitAndCanEnd(t *testing.T) {
 }
 
 func TestRateLimit_DoesNotDelayADrain(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	for name, test := range map[string]struct {
 		after, within time.Duration
@@ -276,6 +278,7 @@ func TestRateLimit_DoesNotDelayADrain(t *testing.T) {
 
 // The tenant has 8 slots, so 3 Runs of the batch fit in the queue.
 func TestRateLimit_FurtherRunsWaitInTheStore(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		provider := perSecond(1)

@@ -1,3 +1,5 @@
+//testenv:race
+
 package models_test
 
 import (

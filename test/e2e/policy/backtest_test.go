@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/policyreplay"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -36,6 +37,7 @@ func backtest(t testing.TB, store journal.Store, rules approval.Rules) (changes 
 
 // Each scenario runs without rules and with them. The backtest of either recording must predict the other.
 func TestBacktest_AgreesWithTheGate(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	open := approval.Rules{Selectors: []string{}}
 	ask := func(when string, tools ...string) approval.Rules {
 		rules := noLeaks

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -114,14 +115,12 @@ func checkAgreement(t *testing.T, way string, rules approval.Rules, fact gateFac
 			t.Errorf("the replay disagrees: %+v", report)
 		}
 	}
-	switch {
-	case way != "program":
-		harness.Virtual(t, test)
-	case testing.Short():
-		t.Skip("needs the sandbox")
-	default:
+	if way == "program" {
+		testenv.Gate(t, "needs the sandbox")
 		test(t)
+		return
 	}
+	harness.Virtual(t, test)
 }
 
 // A gateway client calls an agent, and reads private data while the agent's Run waits. The Run's own records never get that

@@ -13,6 +13,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/model"
@@ -26,7 +27,7 @@ func agentOptions(t *testing.T, file string) (psych.Options, []string) {
 	check(t, err)
 	t.Cleanup(func() { check(t, store.Close()) })
 	options, entries := psych.Options{Store: store}, []string{"model", "call_tool", "host"}
-	if !testing.Short() {
+	if !testenv.IsQuick() {
 		options.Sandbox, entries = newSandbox(t), append(entries, "programs")
 	}
 	return options, entries

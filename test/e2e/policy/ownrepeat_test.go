@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -134,6 +135,7 @@ func otherHolds() map[string]otherHold {
 }
 
 func TestOwnRepeat_LiftsNoOtherHold(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	for name, hold := range otherHolds() {
 		for _, when := range []string{"from the start", "added during the wait", "added for a sub-agent"} {
 			t.Run(name+"/"+when, func(t *testing.T) {
@@ -169,9 +171,7 @@ func TestOwnRepeat_LiftsNoOtherHold(t *testing.T) {
 }
 
 func TestOwnRepeat_OfAProgramLiftsNoOtherHold(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs the sandbox")
-	}
+	testenv.Gate(t, "needs the sandbox")
 	t.Parallel()
 	s := newTill(t, true)
 	s.server.On(mcptest.CallOf("refund"), loseResponse.Once())

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -51,7 +52,7 @@ func newShop(t *testing.T, rules ...approval.Rule) *shop {
 		})),
 	}
 	programs := func(*spec.Spec) {}
-	if !testing.Short() {
+	if !testenv.IsQuick() {
 		options.Sandbox, s.entries = newSandbox(t), append(s.entries, "program")
 		programs = harness.WithPrograms(func(code *spec.CodeExecution) { code.Approvals = spec.ApprovalsSuspend })
 	}

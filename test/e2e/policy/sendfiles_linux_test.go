@@ -53,7 +53,7 @@ func (c *localChat) use(tool, q, more string) string {
 }
 
 func sandboxedLauncher(t *testing.T) launcher.Config {
-	testenv.Heavy(t, "needs the sandbox")
+	testenv.Gate(t, "needs the sandbox")
 	testenv.Program(t, "bwrap")
 	config := stdiotest.Launcher(t, "", stdiotest.Reads)
 	config.Sandbox = nil

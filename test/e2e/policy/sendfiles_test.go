@@ -254,7 +254,7 @@ func TestSendFiles_CorrectedFileIsNoRepeat(t *testing.T) {
 }
 
 func TestSendFiles_FromAProgram(t *testing.T) {
-	testenv.Heavy(t, "needs the sandbox")
+	testenv.Gate(t, "needs the sandbox")
 	t.Parallel()
 	rules := holdsMail
 	rules.Custom = []approval.Rule{{Name: "keep", Tools: []string{"write_file"}, When: "args.path == '/files/a.csv'", Then: journal.VerdictDeny}}

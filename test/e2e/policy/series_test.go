@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -320,9 +321,7 @@ func TestSeries_PassesToAQueuedMessage(t *testing.T) {
 }
 
 func TestSeries_PassesToAProgram(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it needs a sandbox")
-	}
+	testenv.Gate(t, "needs the sandbox")
 	t.Parallel()
 	s := newTill(t, true)
 	n := s.start(withSeries(harness.NewStore(t)))

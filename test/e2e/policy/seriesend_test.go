@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -64,8 +65,8 @@ func TestSeries_EndsAtADenialOfItsTool(t *testing.T) {
 		"another tool":       {[]string{"shop__note {}", refundOf(2)}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if test.isProgram && testing.Short() {
-				t.Skip("it needs a sandbox")
+			if test.isProgram {
+				testenv.Gate(t, "needs the sandbox")
 			}
 			s := newTill(t, test.isProgram)
 			n := s.startExact(withSeries(harness.NewStore(t)), large)

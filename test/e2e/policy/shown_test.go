@@ -88,7 +88,7 @@ func TestApproval_LiftsOnlyTheTotalsThatItsWaitNamed(t *testing.T) {
 func TestApproval_AsksAgainOnEveryPath(t *testing.T) {
 	t.Parallel()
 	paths := map[string]func(...string) string{"sub-agent": viaHelper}
-	if !testing.Short() {
+	if !testenv.IsQuick() {
 		paths["program"] = viaProgram
 	}
 	for name, via := range paths {

@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -89,6 +90,7 @@ func (s *till) wantTotal(n *node, want float64) {
 }
 
 func TestSteer_StopsTheWritesThatAreNotSentYet(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	eight := refundsUpTo(8)
 	viaTwoHelpers := fmt.Sprintf(`helper {"task":%q}`, inTurns(viaHelper(eight...)))
@@ -107,8 +109,8 @@ func TestSteer_StopsTheWritesThatAreNotSentYet(t *testing.T) {
 	for _, way := range ways {
 		for name, open := range storesOfTwoNodes {
 			t.Run(way.name+"/"+name, func(t *testing.T) {
-				if way.isProgram && testing.Short() {
-					t.Skip("needs a sandbox")
+				if way.isProgram {
+					testenv.Gate(t, "needs the sandbox")
 				}
 				t.Parallel()
 				s := newTill(t, way.isProgram)

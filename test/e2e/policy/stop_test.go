@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -193,9 +194,7 @@ func wantMade(t testing.TB, wait journal.Suspended) {
 }
 
 func TestStop_LetsTheWriteOfAProgramFinish(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs the sandbox")
-	}
+	testenv.Gate(t, "needs the sandbox")
 	t.Parallel()
 	s := newTill(t, true).declareWrites()
 	reached, cancelled := make(chan struct{}), make(chan struct{})

@@ -13,6 +13,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -34,7 +35,7 @@ func (s *till) runAs(n *node, principal, input string) string {
 
 func TestTotal_CannotBeSplit(t *testing.T) {
 	t.Parallel()
-	s := newTill(t, !testing.Short())
+	s := newTill(t, !testenv.IsQuick())
 	options := psych.Options{Store: harness.NewStore(t)}
 	rule := dailyRefunds(250, "user", journal.VerdictDeny)
 	nodes := []*node{s.start(options, rule), s.start(options, rule)}

@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -255,6 +256,7 @@ func TestTrusted_SchedulesInput(t *testing.T) {
 }
 
 func TestTrusted_FollowsTheConversationAcrossNodes(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	eachDatabase(t, func(t *testing.T, where string) {
 		store := openJournal(t, where)

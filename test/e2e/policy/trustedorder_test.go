@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -62,6 +63,7 @@ func (p *postOffice) mailsSent(id string) (count int) {
 }
 
 func TestTrusted_ArgumentsOfOtherBranchesCount(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	eachDatabase(t, func(t *testing.T, where string) {
 		store := openJournal(t, where)

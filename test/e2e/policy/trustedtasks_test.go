@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -192,6 +193,7 @@ func playOfficeTasks(t testing.TB, rules approval.Rules) (unattended, leaks int)
 
 // The policy is the guide's, and docs/internals/reliability.md reports this test's figures.
 func TestTrusted_OfficeTasks(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	guide := harness.ReadSection(t, "docs/guides/labels.md", "Trusted values")
 	figures := harness.ReadSection(t, "docs/internals/reliability.md", "Trusted values")

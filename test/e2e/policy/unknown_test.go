@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/policyreplay"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -41,8 +42,8 @@ func TestUnknown_HoldsTheRepeatUntilOneIsApproved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			programs := strings.Contains(name, "program")
-			if programs && testing.Short() {
-				t.Skip("needs the sandbox")
+			if programs {
+				testenv.Gate(t, "needs the sandbox")
 			}
 			s := newTill(t, programs)
 			if name == "through call_tool" {

@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -52,6 +53,7 @@ func (c *crashing) Renew(ctx context.Context, owner string, lease time.Duration)
 }
 
 func TestCrash_AtEachAppendLeavesOneChildPerCall(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	for appends, crashed := 1, true; crashed && !t.Failed(); appends++ {
 		t.Run(fmt.Sprint(appends), func(t *testing.T) {
 			crashed = false

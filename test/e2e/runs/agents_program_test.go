@@ -37,7 +37,7 @@ func (programmer) Generate(ctx context.Context, request model.Request, onText fu
 }
 
 func newProgramFixture(t *testing.T, options psych.Options) treeFixture {
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{})
 	if err := box.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())

@@ -27,7 +27,7 @@ import (
 // newSandbox returns a working sandbox. Without one it skips the test, or fails it in CI.
 func newSandbox(t testing.TB, limits sandbox.Limits) sandbox.Sandbox {
 	t.Helper()
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{Limits: limits})
 	if err := box.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())

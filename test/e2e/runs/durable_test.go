@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -222,6 +223,7 @@ func TestClose_HandsOverRun(t *testing.T) {
 }
 
 func TestResume_RejectsRunOwnedByLiveProcess(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	store, entered, release := harness.NewStore(t), make(chan struct{}), make(chan struct{})
 	slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })

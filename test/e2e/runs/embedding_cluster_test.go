@@ -27,7 +27,7 @@ import (
 )
 
 func TestCluster_NodesShareAnIdentityKeyAndHostServers(t *testing.T) {
-	testenv.Heavy(t, "waits for a lease")
+	testenv.Gate(t, "waits for a lease")
 	t.Parallel()
 	store, leases, tokens, authority := harness.NewStore(t), memory.New(), tokenmemory.New(), linktest.NewCA(t)
 	optionsOf := func(name string, secrets secret.Resolver) psych.Options {

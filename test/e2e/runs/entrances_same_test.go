@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -209,6 +210,7 @@ var entranceOperations = map[string]struct {
 }
 
 func TestEntrances_GiveTheSameResults(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	entrances := map[string]func(*handleDesk) entrance{"User": userEntrance, "Runtime": runtimeEntrance, "HTTP": httpEntrance}
 	for name, operation := range entranceOperations {

@@ -304,8 +304,7 @@ func (w *chaos) checkCalls() {
 	}
 }
 
-// minCounts lists how often each event must occur for the checks to be meaningful. Under -short, a
-// tenth suffices.
+// minCounts lists how often each event must occur for the checks to be meaningful.
 var minCounts = map[string]int{
 	"calls ok": 300, "calls ok, deferred": 50, "calls error by McpToolError": 5, "calls unknown": 20,
 	"calls refused by AccessDenied": 20, "calls refused by ApprovalDenied": 5, "calls refused by InvalidArguments": 5,
@@ -333,9 +332,6 @@ func (w *chaos) missing() []string {
 		counts["panics of a "+hit.Fault.Where]++
 	}
 	for what, times := range wanted {
-		if testing.Short() {
-			times = max(times/10, 1)
-		}
 		if counts[what] < times {
 			missing = append(missing, fmt.Sprintf("%d of %d %s", counts[what], times, what))
 		}

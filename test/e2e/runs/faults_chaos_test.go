@@ -1,3 +1,5 @@
+//testenv:race
+
 package runs_test
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -70,6 +73,7 @@ type runInput struct {
 // policies change and callers cancel. Afterwards the Runs' records are checked against the
 // servers' logs.
 func TestChaos_KeepsGuarantees(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	t.Parallel()
 	harness.Virtual(t, runChaos)
 }
@@ -107,12 +111,9 @@ func runChaos(t testing.TB) {
 }
 
 func newChaos(t testing.TB) *chaos {
-	seed, length := harness.Seed(t), 5*time.Second
-	if testing.Short() {
-		length = time.Second
-	}
+	seed := harness.Seed(t)
 	w := &chaos{
-		stats: newStats(), seed: seed, length: length, tokens: newTokens(),
+		stats: newStats(), seed: seed, length: 5 * time.Second, tokens: newTokens(),
 		plan: faults.New(t, append(actorPanics(), faults.Seed(seed))...),
 	}
 	for i := range harness.ChaosTenants {

@@ -1,3 +1,5 @@
+//testenv:race
+
 package runs_test
 
 import (

@@ -55,7 +55,7 @@ func (s *blockingSecrets) Resolve(ctx context.Context, scope psych.Scope, name s
 // While a call waits for its secret or a new token, the node loses its lease and rejoins. Another node could have repeated the call
 // meanwhile, so the node must return it unsent. The Run then sends it again.
 func TestCluster_ReturnsACallThatOutlastsTheLease(t *testing.T) {
-	testenv.Heavy(t, "waits for a lease")
+	testenv.Gate(t, "waits for a lease")
 	t.Parallel()
 	for name, usesOAuth := range map[string]bool{"secret": false, "token": true} {
 		t.Run(name, func(t *testing.T) {

@@ -26,6 +26,7 @@ import (
 )
 
 func TestCluster_FreeNodeTakesRunsOfFullNode(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	const runs = 40
 	store, leases, tokens, authority := harness.NewStore(t), memory.New(), tokenmemory.New(), linktest.NewCA(t)

@@ -1,3 +1,5 @@
+//testenv:race
+
 package servers_test
 
 import (

@@ -1,3 +1,5 @@
+//testenv:race
+
 package servers_test
 
 import (
@@ -242,9 +244,7 @@ func (w *chaos) injectFault(random *rand.Rand) {
 // token is lost, which would require another consent.
 func TestGrants_SurviveRandomFaults(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	testenv.Heavy(t, "depends on the order of goroutines")
 	seed := harness.Seed(t)
 	harness.Virtual(t, func(t testing.TB) {
 		w := newChaos(t, seed)

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -179,6 +180,7 @@ func TestFailedRefresh_IsRepeatedAfter401IfLifetimeIsUnknown(t *testing.T) {
 }
 
 func TestRejectedRefresh_IsTriedAgainWithBackoff(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	eachVirtual(t, map[string]mcptest.Behaviour{
 		"a gateway's 403": mcptest.Status(http.StatusForbidden, "application/json", `{"message":"Forbidden"}`),
 		"a wrong secret":  mcptest.Status(http.StatusUnauthorized, "application/json", `{"error":"invalid_client"}`),

@@ -13,6 +13,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -108,6 +109,7 @@ func TestIssuerOutage_LongOneFailsOnlyANewRun(t *testing.T) {
 
 // The token has expired, and the issuer is down when a Run needs another.
 func TestIssuerOutage_ShortOneLosesNoCall(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	for name, test := range map[string]struct {
 		outage            time.Duration
 		durable, optional bool

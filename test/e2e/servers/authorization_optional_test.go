@@ -384,7 +384,7 @@ func TestResultChallenge_ReadWaitsForOneLogin(t *testing.T) {
 }
 
 func usableSandbox(t *testing.T) sandbox.Sandbox {
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{})
 	if err := box.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())

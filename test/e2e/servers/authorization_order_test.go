@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
@@ -45,9 +46,7 @@ func drawRounds(t *rapid.T) []round {
 // on its tenant's calls, each grant has at most one token request in flight, and no grant needs a second
 // consent, as it would after losing a rotated refresh token. rapid shrinks a failing order.
 func TestGrants_InvariantsHoldForAnyEventOrder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many cases")
-	}
+	testenv.Heavy(t, "runs many cases")
 	// Each case starts several runtimes, so run fewer than the default.
 	if checks := flag.Lookup("rapid.checks"); checks.Value.String() == checks.DefValue {
 		_ = flag.Set("rapid.checks", "12")

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -208,6 +209,7 @@ func (o *ownerProcess) awaitCalls(t *testing.T, label string, n int) {
 // is sent twice, and the other process continues. It requests consent if the token was lost with the killed
 // process.
 func TestSharedGrant_KilledOwnerFailsNoCallOfTheOther(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	t.Parallel()
 	address := postgrestest.Start(t).Database()
 	as, server := harness.Protected(t, mcptest.Authority{Lifetime: 2 * time.Second}, mcptest.Protection{})

@@ -10,6 +10,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -17,6 +18,7 @@ import (
 
 // The schedule has a catch_up of ten seconds. The outage is measured from its time.
 func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	down := mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting")
 	busy := mcptest.TooMany("1")
@@ -217,6 +219,7 @@ func TestSchedule_RetriesListOnlyTheFailingServer(t *testing.T) {
 
 // Both servers have cached lists, and are down when the Run starts. Its catch_up is one minute.
 func TestSchedule_WaitsForEachOfTwoServers(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	const justInTime = 59900 * time.Millisecond
 	for name, outages := range map[string][2]time.Duration{

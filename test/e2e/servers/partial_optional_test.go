@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -265,6 +266,7 @@ func TestOnDemand_RejectedAssertionDoesNotBlockTheChat(t *testing.T) {
 }
 
 func TestFirstListing_WaitsForARateLimit(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	plain := mcptest.Status(http.StatusTooManyRequests, "", "")
 	asRPC := mcptest.Status(http.StatusTooManyRequests, "application/json", `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"429"}}`)
@@ -311,6 +313,7 @@ func TestFirstListing_WaitsForARateLimit(t *testing.T) {
 }
 
 func TestFirstListing_HundredRunsShareTwentyRequestsASecond(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))

@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -281,6 +282,7 @@ func TestConversationSession_SurvivesRestartOverHTTP(t *testing.T) {
 // Each Run of this walk looks at its session, and then waits for the approval of a click. Whatever else the user does,
 // the click must reach that session, and no other Run may have used it in between.
 func TestConversationSession_RandomWalk(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	seed := harness.Seed(t)
 	inChat(t, func(t testing.TB, u chatUser, _ sessionServer) {
 		random := rand.New(rand.NewPCG(seed, 0))

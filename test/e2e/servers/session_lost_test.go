@@ -221,7 +221,7 @@ func TestLostSession_InASubAgent(t *testing.T) {
 
 // A replayed program gets the recorded result of its first call, which is not made again in the new session.
 func TestLostSession_InAProgram(t *testing.T) {
-	testenv.Heavy(t, "needs the sandbox")
+	testenv.Gate(t, "needs the sandbox")
 	testenv.Program(t, "bwrap")
 	t.Parallel()
 	c := startDatabaseChat(t, spec.SessionRun, func(o *psych.Options) { o.Sandbox = bubblewrap.New(bubblewrap.Options{}) })

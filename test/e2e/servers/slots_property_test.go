@@ -10,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -17,13 +18,10 @@ import (
 // On one node, for any limits and any mix of Specs without sub-agents that fit, every Run finishes once its approvals are
 // given. No Run loses a private process, and no limit is exceeded.
 func TestSlots_EveryRunFinishes(t *testing.T) {
+	testenv.Heavy(t, "generates cases that a seed cannot repeat")
 	t.Parallel()
 	seed := harness.Seed(t)
-	cases := uint64(12)
-	if testing.Short() {
-		cases = 4
-	}
-	for i := range cases {
+	for i := range uint64(12) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
 				random := rand.New(rand.NewPCG(seed, i))

@@ -49,6 +49,7 @@ func realLauncher(t *testing.T, name string) (_ launcher.Config, dir string) {
 }
 
 func TestServerFilesystem_SeparatesTenants(t *testing.T) {
+	testenv.Essential(t)
 	testenv.Heavy(t, "needs bwrap and npm")
 	t.Parallel()
 	f, dir := realServer(t, "files")
@@ -66,6 +67,7 @@ func TestServerFilesystem_SeparatesTenants(t *testing.T) {
 }
 
 func TestServerMemory_SeparatesTenantsAndSurvivesRestart(t *testing.T) {
+	testenv.Essential(t)
 	testenv.Heavy(t, "needs bwrap and npm")
 	t.Parallel()
 	f, _ := realServer(t, "memory")
@@ -95,7 +97,7 @@ func commandLines(marker string) (found []string) {
 }
 
 func TestSandbox_ConfinesProcess(t *testing.T) {
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	testenv.Program(t, "bwrap")
 	t.Parallel()
 	hostNetwork, _ := os.Readlink("/proc/self/ns/net")
@@ -120,7 +122,7 @@ func TestSandbox_ConfinesProcess(t *testing.T) {
 }
 
 func TestKilledRuntime_LeavesNoOrphan(t *testing.T) {
-	testenv.Heavy(t, "needs bwrap and the runtime binary")
+	testenv.Gate(t, "needs bwrap and the runtime binary")
 	testenv.Program(t, "bwrap")
 	t.Parallel()
 	for _, sandbox := range []bool{true, false} {

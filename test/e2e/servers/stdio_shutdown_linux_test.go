@@ -35,7 +35,7 @@ func TestSandbox_ServerGetsSIGTERM(t *testing.T) {
 }
 
 func TestKilledRuntime_HomeIsRemovedByNextRuntime(t *testing.T) {
-	testenv.Heavy(t, "needs the runtime binary")
+	testenv.Gate(t, "needs the runtime binary")
 	t.Parallel()
 	dir, temp := t.TempDir(), t.TempDir()
 	writeFile(t, filepath.Join(dir, "runtime.yaml"), `

@@ -58,7 +58,7 @@ func TestSSE_ProgressTasksAndElicitation(t *testing.T) {
 
 func TestProgram_ReceivesTaskResults(t *testing.T) {
 	t.Parallel()
-	testenv.Heavy(t, "needs bwrap")
+	testenv.Gate(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{})
 	if err := box.Usable(t.Context()); err != nil {
 		testenv.Unavailable(t, err.Error())

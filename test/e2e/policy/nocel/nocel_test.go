@@ -1,3 +1,5 @@
+//testenv:gate This package costs more to link than to run.
+
 // Package nocel_test tests a program that does not link CEL. It must not import approval/cel, even indirectly.
 package nocel_test
 
