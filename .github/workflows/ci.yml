@@ -1,4 +1,4 @@
-# The stages of "make test-all", as parallel jobs.
+# The gate. The nightly workflow runs the other tests.
 name: CI
 on:
   push:
@@ -10,27 +10,19 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
-  stage:
+  check:
     runs-on: ubuntu-24.04
     container: # Debian and root, so that the targets can install programs and create namespaces
       image: debian:bookworm
       options: --privileged --init
     timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        target: [test, test-properties, static, test-race, test-e2e, test-slow, test-console, test-cluster, test-memory, test-bench]
-    env:
-      PSYCH_COMPUTING: "1"
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # the compatibility tests build the last release
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - uses: ./.github/actions/memory-cgroup
-      - run: tools/with-zone Pacific/Chatham make ${{ matrix.target }}
+      - run: .ci/run
   vulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 15

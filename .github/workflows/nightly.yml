@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-peers, test-all, test-race-all, test-jitter, test-paused, test-repeated, test-platforms]
+        target: [test-peers, test-all, test-race-all, gate-programs test-jitter TIER=gate, test-paused, test-repeated, test-platforms]
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
       - uses: actions/checkout@v6
@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: ./.github/actions/memory-cgroup
-      - run: make ${{ matrix.target }} SEED="$GITHUB_RUN_ID"
+      - run: tools/with-zone Pacific/Chatham make ${{ matrix.target }} SEED="$GITHUB_RUN_ID"
   # The README's commands, on a machine that has only Go.
   readme:
     name: ${{ matrix.name }}

@@ -1,4 +1,4 @@
-# Builds the archives, the Helm chart and the client packages of a tag, and attaches them to a draft release.
+# Runs every test tier, builds the archives, the Helm chart and the client packages of a tag, and attaches them to a draft release.
 name: Release
 on:
   push:
@@ -6,7 +6,25 @@ on:
 permissions:
   contents: write
 jobs:
+  test:
+    runs-on: ubuntu-24.04
+    container: # Debian and root, so that the targets can install programs and create namespaces
+      image: debian:bookworm
+      options: --privileged --init
+    timeout-minutes: 120
+    permissions:
+      contents: read
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the compatibility tests build the last release
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - uses: ./.github/actions/memory-cgroup
+      - run: make test-all
   dist:
+    needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
