@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
 // An approver sees the exact arguments, and the call is sent as shown.
 func TestApprovals_CallIsSentAsShown(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	const arguments = `{"order":12345678901234567890,"path":"<b>"}`
 	id := s.start("ann", "support", "shop__drop "+arguments)
@@ -43,6 +45,7 @@ func TestApprovals_CallIsSentAsShown(t *testing.T) {
 
 // A user who may not approve can still deny, and the model receives the reason.
 func TestApprovals_DenialReasonReachesModel(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	id := s.start("ann", "support", "shop__drop {}")
 	s.signIn("ann", drive.Look{Width: 375}).Do(`

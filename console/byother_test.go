@@ -5,9 +5,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 func TestApprovals_OfferNoButtonThatByOtherWouldRefuse(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	if err := s.runtime.SetTenants(map[string]psych.Tenant{"acme": {ApprovalsByOther: true}}); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -76,6 +77,7 @@ const onePixelPNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mN
 // A tool returns untrusted content and the model repeats it. A violation of the Content Security Policy also
 // fails the test.
 func TestOutput_RunsNoScriptAndLoadsNoRemoteImage(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	remote := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("the browser requested %s", r.URL)

@@ -6,6 +6,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -127,6 +128,7 @@ func TestAuthorization_IsShownWithoutAConnection(t *testing.T) {
 
 // A callback for a flow that this tab did not start shows an error and has no effect.
 func TestAuthorization_IgnoresUnsolicitedCallback(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.goto(given + "?code=code-of-somebody-else&state=any");

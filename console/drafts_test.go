@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access/admin"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -33,6 +34,7 @@ func TestDrafts_AreTriedComparedAndPublishedWithoutLosingEdits(t *testing.T) {
 }
 
 func TestDrafts_AskOperatorToConfirmGrants(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	definition := fmt.Sprintf("name: desk\nmodel: gpt-5\nmcp_servers:\n  - {name: crm, url: %q, oauth: {grant: authorization_code}}\n", s.crm.URL())
 	scenario(t, s.signIn("oda", drive.Look{}), "drafts.js", "confirmGrants", object{"definition": definition}, nil)

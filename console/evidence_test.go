@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/secret"
@@ -139,6 +140,7 @@ func TestTenants_WarnAnAdminWhoNarrowsAndKeepTheValues(t *testing.T) {
 }
 
 func TestUsage_LinksToTheRunsThatItCounts(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	tia := s.storedToken("acme", "tia", access.Admin)
 	_, err := s.runtime.Wait(t.Context(), s.start("ann", "support", "from ann"))

@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -32,6 +33,7 @@ func (s *fixture) storedToken(tenant, principal string, roles ...access.Role) st
 }
 
 func TestOverview_ShowsAnAdminTheTenantsTotalsAndSaysWhoseListsItShows(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	_, err := s.runtime.Wait(t.Context(), s.start("ann", "support", "hello"))
 	testfail.On(t, err)
@@ -41,6 +43,7 @@ func TestOverview_ShowsAnAdminTheTenantsTotalsAndSaysWhoseListsItShows(t *testin
 }
 
 func TestSignIn_ClearsThePickedTenantAndIgnoresInvisibleCharacters(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	scenario(t, s.signIn("root", drive.Look{}), "operating.js", "changeUser", nil, nil)
 }

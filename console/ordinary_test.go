@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -117,6 +118,7 @@ func TestForm_AcceptsAnEmptyOptionalChoice(t *testing.T) {
 }
 
 func TestSignOut_LeavesTheAddress(t *testing.T) {
+	testenv.Essential(t)
 	scenario(t, newFixture(t).signIn("ann", drive.Look{}), "ordinary.js", "signOutInChat", nil, nil)
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -54,6 +55,7 @@ func TestOutbox_IsEmptiedByStop(t *testing.T) {
 }
 
 func TestOutbox_BelongsToItsUser(t *testing.T) {
+	testenv.Essential(t)
 	playOutbox(t, "changeUserWithMessageInOutbox")
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // An unreachable server shows the same error message that a Run would get.
@@ -26,6 +27,7 @@ func TestServers_ShowConnectionError(t *testing.T) {
 
 // A tool's result is shown as text even if it contains markup, and invisible characters are revealed.
 func TestTimeline_ShowsToolResultAsText(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	id := s.start("ann", "support", "shop__paint {}")
 	const want = `<img src=x onerror="document.title='mine'"><b id="forged">bold</b> evilU+202Etxt.exeU+0007`
@@ -81,6 +83,7 @@ func TestTimeline_ResumesInterruptedStream(t *testing.T) {
 
 // A double click starts only one Run, which is then followed up and cancelled.
 func TestRuns_StartFollowUpAndCancel(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByText("There are no Runs yet.").waitFor();
@@ -107,6 +110,7 @@ func TestRuns_StartFollowUpAndCancel(t *testing.T) {
 
 // A wrong token shows an error. A token is never stored in the URL or a cookie.
 func TestSignIn_RejectsWrongTokenAndLeavesNoTrace(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	var left struct {
 		URL     string

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -73,6 +74,7 @@ func TestBuilder_CreatesTriesAndRestoresAnAgent(t *testing.T) {
 }
 
 func TestApprover_JudgesACallFromItsLink(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	id := s.start("eve", "support", `shop__paint {} then shop__drop {"order":1042}`)
 	page := s.signIn("cho", drive.Look{Width: 375})

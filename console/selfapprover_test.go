@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 func TestApprovals_SelfApproverStartsInChatAndDecidesOnlyOwnCalls(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	other := s.start("ann", "support", `shop__drop {"of":"ann"}`)
 	own := s.start("sam", "support", `shop__drop {"of":"sam"}`)

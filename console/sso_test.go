@@ -43,6 +43,7 @@ func serveWithSSO(t *testing.T, address, oidc string) {
 }
 
 func TestSSO_SignsInRenewsAndSignsOut(t *testing.T) {
+	testenv.Essential(t)
 	browser := useBrowser(t)
 	provider := oidcprovider.Start(t, time.Hour)
 

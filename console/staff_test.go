@@ -13,6 +13,7 @@ import (
 )
 
 func TestStaff_SeeWhatTheModelWrote(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	version, err := spec.New(spec.Spec{Name: "writer", Model: spec.Model{Model: "gpt-5"}, Files: true})
 	testfail.On(t, err)

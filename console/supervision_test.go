@@ -6,12 +6,14 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/secret"
 )
 
 func TestServers_NameTheTenantsOfAnOutageAndFollowTheLatestTest(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	page := s.signIn("root", drive.Look{})
 	scenario(t, page, "operating.js", "testShop", object{"badge": "connected"}, nil)

@@ -6,6 +6,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
@@ -28,6 +29,7 @@ func TestTenants_StartFromTheUnlistedPolicyAndAreRestoredOnlyOnRequest(t *testin
 }
 
 func TestTenants_AnOperatorsLinkLeadsOthersToTheirOwn(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	scenario(t, s.signIn("cho", drive.Look{}), "tenants.js", "leaveOtherTenant", nil, nil)
 }

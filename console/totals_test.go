@@ -22,6 +22,7 @@ func (s *fixture) limitRefunds(tool string) {
 }
 
 func TestTotals_AreShownToTheirUserAndCorrectedByAnOperator(t *testing.T) {
+	testenv.Essential(t)
 	s := newFixture(t)
 	s.limitRefunds("shop__find")
 	id := s.start("ann", "support", `shop__find {"amount":200.5}`)

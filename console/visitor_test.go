@@ -6,6 +6,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
@@ -26,9 +27,11 @@ func TestVisitor_SeesAndRemovesTheirRating(t *testing.T) {
 }
 
 func TestVisitor_ApprovesAsTheRunsUserDespiteALostResponse(t *testing.T) {
+	testenv.Essential(t)
 	visitGlobex(t, "{}", "approveOwnCall", access.SelfApprover).checkCalled("drop", "{}")
 }
 
 func TestVisitor_IsOfferedNoApprovalThatNeedsAnotherUser(t *testing.T) {
+	testenv.Essential(t)
 	visitGlobex(t, "approvals: {by_other: true}", "awaitOtherApprover", access.Approver)
 }
