@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 const module = "github.com/psych-systems/psych-go"
