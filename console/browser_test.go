@@ -8,6 +8,7 @@ import (
 	"go.uber.org/goleak"
 
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // Starting Node.js and Chromium costs more than most of these tests, so they share one browser. Each page still has its
@@ -44,6 +45,7 @@ func (browserOwner) Failed() bool { return false }
 // useBrowser makes a test parallel and returns the shared browser. Call it once, at the start of the test.
 func useBrowser(t *testing.T) *drive.Browser {
 	t.Helper()
+	testenv.Program(t, "chromium") // only the first test starts the browser, but each must skip outside its tier
 	t.Parallel()
 	slots <- struct{}{}
 	t.Cleanup(func() { <-slots })

@@ -15,7 +15,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-peers, test-all, test-race-all, gate-programs test-jitter TIER=gate, test-paused, test-repeated, test-platforms]
+        target:
+          - test-peers
+          - test-all
+          - test-race-all
+          - test-full PACKAGES=./test/e2e/... TAGS=,jitter
+          - gate-programs test-jitter TIER=gate
+          - gate-programs test-paused TIER=gate
+          - test-repeated
+          - test-platforms
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
       - uses: actions/checkout@v6

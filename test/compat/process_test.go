@@ -80,7 +80,7 @@ func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	}
 }
 
-// skipUnlessInTier keeps the quick tests from growing with each release. They check the first release and the last two,
+// skipUnlessInTier keeps the gate from growing with each release. It checks the first release and the last two,
 // and "make test-all" checks all.
 func (r release) skipUnlessInTier(t *testing.T) {
 	t.Helper()

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,9 +29,12 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"runtime": func() { Main(deployment.Host{}) }, "shop": shopMain})
 }
 
+// accessScripts check who may do what, or that a secret stays hidden, so the gate runs them.
+var accessScripts = []string{"admin_tenants", "byother", "check_redacted", "check_roles", "secrets", "token"}
+
 // TestScripts runs each script in testdata against its own servers.
 func TestScripts(t *testing.T) {
-	testenv.Heavy(t, "starts hundreds of processes")
+	testenv.Gate(t, "starts many processes")
 	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -51,6 +55,9 @@ func TestScripts(t *testing.T) {
 		}
 		for where, store := range stores {
 			t.Run(name+where, func(t *testing.T) {
+				if !slices.Contains(accessScripts, name) {
+					testenv.Heavy(t, "starts many processes")
+				}
 				t.Parallel()
 				if strings.HasPrefix(name, "program") {
 					testenv.Program(t, "bwrap")

@@ -42,7 +42,8 @@ func wantPublished(t *testing.T, client admin.Client, what string, want failure.
 }
 
 func TestTenantAdmin_CannotChooseAnExemptName(t *testing.T) {
-	testenv.Computing(t)
+	testenv.Bulky(t)
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	const url, denied = "https://own.example/mcp", failure.KindAccessDenied
 	const policy = "rules: [{name: own, tools: [wiki__edit], then: allow}]\nservers:\n  erp: https://erp.example/mcp\n"

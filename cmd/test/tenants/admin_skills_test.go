@@ -10,7 +10,8 @@ import (
 )
 
 func TestSkills_ArePublishedByContent(t *testing.T) {
-	testenv.Computing(t)
+	testenv.Bulky(t)
+	testenv.Gate(t, "takes seconds")
 	t.Parallel()
 	n := startNode(t)
 	definition := func(asset []byte) string {

@@ -110,7 +110,7 @@ func Computing(tb testing.TB) {
 }
 
 // gatePrograms are the programs that a test can need without becoming [Heavy]. tools/need-gate installs them.
-var gatePrograms = []string{"awk", "bwrap", "curl", "jq", "nsenter", "openssl", "python3", "sqlite3", "unshare"}
+var gatePrograms = []string{"awk", "bash", "bwrap", "curl", "jq", "nsenter", "openssl", "python3", "sqlite3", "unshare"}
 
 // Program returns the path of an external program. The test then belongs to the [Gate] if the program is a small one,
 // such as bwrap, and is otherwise [Heavy].

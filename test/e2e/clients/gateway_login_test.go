@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/testutil/oidcprovider"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -24,6 +25,7 @@ import (
 // The client knows only the gateway's URL. It discovers the provider, registers, sends its user to
 // log in, and exchanges the code for a token whose audience is the gateway.
 func TestGateway_ClientLogsInWithOAuth(t *testing.T) {
+	testenv.Essential(t)
 	t.Parallel()
 	provider := oidcprovider.Start(t, time.Hour)
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "find"}))

@@ -223,7 +223,7 @@ func TestHealing_EveryCase(t *testing.T) {
 	}
 }
 
-// The quick tests try two random cases of each request.
+// The gate tries two random cases of each request.
 func TestHealing_Sample(t *testing.T) {
 	testenv.Gate(t, "takes seconds")
 	t.Parallel()
