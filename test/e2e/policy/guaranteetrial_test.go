@@ -14,7 +14,6 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
-	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/narrow"
@@ -97,7 +96,7 @@ func (x *trial) start(rules approval.Rules) {
 // newStore returns a SQLite journal. Opening one takes most of a cell's time, so the quick tier uses memory unless the rules have a
 // series, which needs a built-in durable store.
 func (x *trial) newStore(rules approval.Rules) journal.Store {
-	if testenv.IsQuick() && rules.Series.Tools == nil {
+	if testing.Short() && rules.Series.Tools == nil {
 		return suspendable{memory.New(100)}
 	}
 	return harness.NewStore(x.t)
