@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -38,7 +39,11 @@ func (s *fixture) callEveryRoute(who, run, connection, schedule string, check fu
 				body = own
 			}
 		}
-		check(pattern, s.do(who, method, path, body))
+		// A route that wrongly accepts the caller may respond with a stream of events, which never ends.
+		ctx, cancel := context.WithTimeout(s.t.Context(), testenv.HangTimeout)
+		got := s.do(who, method, path, body, func(request *http.Request) { *request = *request.WithContext(ctx) })
+		cancel()
+		check(pattern, got)
 	}
 }
 
