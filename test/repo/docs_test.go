@@ -58,7 +58,7 @@ func runOffline(t testing.TB, dir, command string) string {
 // pages returns the text of every documentation page, by path.
 func pages(t *testing.T) map[string]string {
 	all := map[string]string{}
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*.md", "examples/*/README.md", "bench/*.md", "bench/*/*.md", "test/README.md", "test/*/README.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*.md", "examples/*/README.md", "bench/*.md", "bench/*/*.md", "console/README.md", "test/README.md", "test/*/README.md"} {
 		paths, _ := filepath.Glob(pattern)
 		for _, path := range paths {
 			all[path] = harness.ReadFile(t, path)
