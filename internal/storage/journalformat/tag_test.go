@@ -131,6 +131,8 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 		"@19": {
 			withSpec(`{"mcp_servers":[{"overrides":{"*":{"invented":1}}}]}`),
 			withSpec(`{"mcp_servers":[{"headers":{"X-Project-Key":{"invented":1}}}]}`),
+			journal.RunStarted{Requires: "rules approvers"},
+			journal.Suspended{Reason: journal.ReasonApproval, Approvers: []string{"finance"}},
 			journal.ToolCallStarted{Replay: 4},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),

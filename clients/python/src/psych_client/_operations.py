@@ -147,7 +147,7 @@ class AsyncOperations:
         return cast(types.Run, response.json())
 
     async def approve(self, run: str, body: types.ApproveRequest | None = None, *, idempotency_key: str | None = None) -> types.Run:
-        """Approve a held call (approvers, or the Run's user if the wait has user_may_approve)."""
+        """Approve a held call (approvers, a member of the wait's groups, or the Run's user if the wait has user_may_approve)."""
         response = await self._send("POST", "/v1/runs/{run}/approve", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key})
         return cast(types.Run, response.json())
 
@@ -689,7 +689,7 @@ class Operations:
         return cast(types.Run, response.json())
 
     def approve(self, run: str, body: types.ApproveRequest | None = None, *, idempotency_key: str | None = None) -> types.Run:
-        """Approve a held call (approvers, or the Run's user if the wait has user_may_approve)."""
+        """Approve a held call (approvers, a member of the wait's groups, or the Run's user if the wait has user_may_approve)."""
         response = self._send("POST", "/v1/runs/{run}/approve", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key})
         return cast(types.Run, response.json())
 

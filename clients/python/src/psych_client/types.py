@@ -58,7 +58,7 @@ class OpenAIModel(TypedDict):
     description: NotRequired[str]
 
 
-type Role = Literal["operator", "approver", "self_approver", "admin", "delegate", "metrics"]
+type Role = Literal["operator", "approver", "self_approver", "admin", "delegate", "metrics"] | str
 
 
 class Tenant(TypedDict):
@@ -296,6 +296,7 @@ class ThreadMessages(TypedDict):
 class WebhookEventDataWaitsItem(TypedDict):
     kind: NotRequired[str]
     console_url: NotRequired[str]
+    approvers: NotRequired[list[str]]
     reason: Reason
     call_id: NotRequired[str]
     name: NotRequired[str]
@@ -630,6 +631,8 @@ Wait = TypedDict("Wait", {
     "canonical_definition": NotRequired[str],
     "consent": NotRequired[str],
     "user_may_approve": NotRequired[bool],
+    "approvers": NotRequired[list[str]],
+    "approved_for": NotRequired[list[list[str]]],
     "deniable": NotRequired[bool],
     "webhooks": NotRequired[Webhooks],
     "expires_at": str,
@@ -711,6 +714,7 @@ class Run(TypedDict):
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
     put_off: NotRequired[str]
+    only_waits: NotRequired[bool]
     by_other: NotRequired[bool]
     series_ends: NotRequired[list[SeriesEnd]]
     incomplete_text: NotRequired[str]
@@ -731,6 +735,7 @@ class Run(TypedDict):
     later_messages: NotRequired[list[LaterMessage]]
     later_messages_omitted: NotRequired[bool]
     later_messages_unavailable: NotRequired[bool]
+    later_messages_hidden: NotRequired[int]
     earlier_writes: NotRequired[list[EarlierWrite]]
     unknown_writes: NotRequired[list[EarlierWrite]]
     earlier_writes_unavailable: NotRequired[bool]
@@ -1303,6 +1308,8 @@ Suspended = TypedDict("Suspended", {
     "canonical_definition": NotRequired[str],
     "consent": NotRequired[str],
     "user_may_approve": NotRequired[bool],
+    "approvers": NotRequired[list[str]],
+    "approved_for": NotRequired[list[list[str]]],
     "deniable": NotRequired[bool],
     "webhooks": NotRequired[Webhooks],
     "expires_at": str,
