@@ -144,6 +144,9 @@ func describeHost(host deployment.Host) (steps []diagnosisStep) {
 	if host.Policy != nil {
 		steps = append(steps, diagnosisStep{"Go policy", true, fmt.Sprintf("%T", host.Policy)})
 	}
+	if host.Secrets != nil {
+		steps = append(steps, diagnosisStep{"Go secrets", true, fmt.Sprintf("%T", host.Secrets)})
+	}
 	return steps
 }
 

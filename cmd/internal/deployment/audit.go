@@ -3,8 +3,6 @@ package deployment
 import (
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"go.uber.org/zap"
 
@@ -22,9 +20,6 @@ func (d *Deployment) auditOutput(serves bool) (out io.Writer, file *auditfeed.Fi
 		file = &auditfeed.File{Path: d.Config.Audit.File}
 		return file, file
 	case serves:
-		// By default, a write to standard output kills the process if the pipe's reader has exited, and the calls in flight
-		// lose their outcomes. Catching SIGPIPE makes that write fail instead.
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		return os.Stdout, nil
 	default:
 		return os.Stderr, nil
