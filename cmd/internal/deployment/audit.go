@@ -1,13 +1,16 @@
 package deployment
 
 import (
+	"context"
 	"io"
 	"os"
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 // auditOutput returns where the audit feed goes, or nil if there is none. file is the same if that is a file, which is not
@@ -58,6 +61,21 @@ func (d *Deployment) AuditFeed(logger *zap.Logger) (feed *auditfeed.Feed, finish
 		file.Close()
 	}
 	return feed, finish, nil
+}
+
+// Audited runs a change that the store's audit log does not record, such as the rotation of a key. The audit feed gets one line
+// before the change, and one with its result.
+func (d *Deployment) Audited(ctx context.Context, logger *zap.Logger, record journal.AuditRecord, change func() error) error {
+	feed, finish, err := d.AuditFeed(logger)
+	if err != nil {
+		return err
+	}
+	defer finish()
+	write := runstore.AuditWriter(func(_ context.Context, record journal.AuditRecord) error {
+		feed.AddAuditRecord(record)
+		return nil
+	})
+	return write.Do(ctx, record, change)
 }
 
 // ReopenAuditFile opens the feed's file again, as after a rotation. If that fails, the previous file stays in use.
