@@ -22,6 +22,12 @@ type placement struct {
 	demands map[string]demands
 	// required holds the top-level objects that enclose a bound argument, and that the schema requires.
 	required []string
+	// hidden holds the paths of the optional arguments that no call may have.
+	hidden [][]string
+	// choices restricts the objects that have a bound member in only some alternatives. excluded holds the JSON pointers of the
+	// other alternatives.
+	choices  []choice
+	excluded [][]string
 	// conflict is the reason why the model could still choose a bound value, or "".
 	conflict string
 }

@@ -29,10 +29,27 @@ type schemaSearch struct {
 	// many servers repeat all of their definitions in every tool.
 	definitions []any
 	isLost      bool
+	// following holds the references that enclose the current subschema, and inRecursion means that one of them occurs twice.
+	following   []string
+	inRecursion bool
+	// found is the first property that may stand for a bound argument, or nil.
+	found *lookalike
+}
+
+// lookalike is a property that is not bound, and through which the model could choose the value of a bound argument.
+type lookalike struct {
+	at *location
+	// bound is the name of that argument.
+	bound string
+	// isEndless means that the schema repeats the property at every depth.
+	isEndless bool
 }
 
 // reference identifies one use of a $ref. All uses with the same fields have the same findings.
-type reference struct{ target, boundPath, parent string }
+type reference struct {
+	target, boundPath, parent string
+	inWrapper                 bool
+}
 
 // location is the place in a call's arguments that a subschema describes.
 type location struct {
@@ -46,13 +63,22 @@ type location struct {
 }
 
 // String returns a path such as "filter.owner".
-func (l *location) String() string {
-	var names []string
+func (l *location) String() string { return strings.Join(l.path(), ".") }
+
+func (l *location) path() (names []string) {
 	for ; l.up != nil; l = l.up {
 		names = append(names, l.name)
 	}
 	slices.Reverse(names)
-	return strings.Join(names, ".")
+	return names
+}
+
+// argument returns the outermost location around l that is not on a bound path.
+func (l *location) argument() *location {
+	for l.up.up != nil && len(l.up.ahead) == 0 {
+		l = l.up
+	}
+	return l
 }
 
 func (l *location) member(name string) *location {
@@ -72,24 +98,20 @@ func (l *location) isBound() bool {
 // place decides where a schema has the bound arguments with the given names.
 func place(schema []byte, names []string) *placement {
 	result := &placement{paths: map[string][][]string{}, spellings: map[string]string{}, demands: map[string]demands{}}
-	s := schemaSearch{root: rawjson.Decode(schema), result: result, visited: map[reference]bool{}}
+	s := schemaSearch{root: rawjson.Decode(schema), result: result}
 	top := &location{}
 	for _, name := range names {
 		for _, path := range pathsOf(name) {
-			if s.declares(s.root, path, map[string]bool{}) {
-				result.paths[name] = append(result.paths[name], path)
-				top.ahead = append(top.ahead, path)
+			if !s.canBind(path) {
+				continue
+			}
+			result.paths[name] = append(result.paths[name], path)
+			top.ahead = append(top.ahead, path)
+			if !s.declares(s.root, path, everyAlternative, map[string]bool{}) {
+				s.choose(path)
 			}
 		}
-		result.spellings[foldName(name)] = name
-		// A top-level argument may have a dot in its own name, as "owner.id" does. Its last part is then no name.
-		isTopLevel := len(result.paths[name]) == 1 && len(result.paths[name][0]) == 1
-		switch {
-		case result.paths[name] == nil:
-			result.spellings[foldName(specificName(name))] = name
-		case !isTopLevel:
-			result.spellings[foldName(lastName(name))] = name
-		}
+		result.addSpellings(name)
 	}
 	keywords, _ := s.root.(map[string]any)
 	for _, path := range top.ahead {
@@ -97,14 +119,68 @@ func place(schema []byte, names []string) *placement {
 			result.required = append(result.required, path[0])
 		}
 	}
-	s.visit(s.root, top)
-	for i := 0; s.isLost && i < len(s.definitions); i++ { // visit may add more
-		s.visit(s.definitions[i], top.member(anyMember))
-	}
+	result.conflict = s.findConflict(top, names)
 	if s.steps > maxSchemaSteps {
 		result.conflict = "its schema is too large to search for the bound arguments"
 	}
 	return result
+}
+
+// findConflict returns why the model could choose the value of a bound argument, or "". It hides each optional argument
+// that would allow this and cannot be bound.
+func (s *schemaSearch) findConflict(top *location, names []string) string {
+	const maxPathBytes = 200
+	for _, path := range top.ahead {
+		for depth := range path {
+			if s.result.hides(path[:depth+1]) {
+				return fmt.Sprintf("no alternative of its schema has both %s and the other bound arguments", strings.Join(path, "."))
+			}
+		}
+	}
+	for {
+		found := s.findLookalike(top)
+		if found == nil {
+			return ""
+		}
+		name := truncate.Bytes(found.at.String(), maxPathBytes)
+		problem := fmt.Sprintf("the model could set %s in place of the bound argument %s", name, found.bound)
+		argument := found.at.argument().path()
+		switch {
+		case s.canAdvise(found):
+			return problem + "; bind that name too, with the same value only if it means the same thing"
+		case slices.Contains(names, name) && !found.isEndless:
+			return "only some alternatives of its schema have the bound argument " + name
+		case slices.Contains(argument, anyMember) || s.isRequired(argument):
+			return problem + ", where it can be neither bound nor left out"
+		}
+		s.result.hidden = append(s.result.hidden, argument)
+	}
+}
+
+// findLookalike searches all of the schema that is not hidden.
+func (s *schemaSearch) findLookalike(top *location) *lookalike {
+	s.found = nil
+	s.visited = map[reference]bool{}
+	s.following = []string{"#"}
+	s.definitions = nil
+	s.isLost = false
+	s.visit(s.root, top)
+	for i := 0; s.isLost && i < len(s.definitions); i++ { // visit may add more
+		s.visit(s.definitions[i], top.member(anyMember))
+	}
+	return s.found
+}
+
+// canAdvise reports whether an operator could bind a property.
+func (s *schemaSearch) canAdvise(found *lookalike) bool {
+	name, path := found.at.String(), found.at.path()
+	hasName := len(name) <= maxArgumentName && slices.ContainsFunc(pathsOf(name), func(named []string) bool { return slices.Equal(named, path) })
+	return hasName && !found.isEndless && !slices.Contains(path, anyMember) && s.canBind(path)
+}
+
+// canBind reports whether the runtime can set the property at a path.
+func (s *schemaSearch) canBind(path []string) bool {
+	return s.declares(s.root, path, someNestedAlternative, map[string]bool{})
 }
 
 // pathsOf returns what the name of a bound argument may mean: a top-level argument, or a nested one if it has dots.
@@ -115,37 +191,34 @@ func pathsOf(name string) [][]string {
 	return [][]string{{name}, strings.Split(name, ".")}
 }
 
-// lastName returns "customer_id" for "params.customer_id".
-func lastName(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
+// quantifier says which alternatives of anyOf or oneOf must have a property.
+type quantifier int
 
-// genericNames are the folded names that say nothing without their object.
-var genericNames = []string{"id", "uuid", "key", "name", "slug", "code", "number"}
+const (
+	everyAlternative quantifier = iota
+	someAlternative
+	// someNestedAlternative is everyAlternative for the arguments as a whole, and someAlternative for the objects in them.
+	someNestedAlternative
+)
 
-// specificName is like [lastName], but returns "owner.id" for "params.owner.id". If a tool has no owner, its argument id
-// identifies something else, as it would if owner_id were bound.
-func specificName(name string) string {
-	last := lastName(name)
-	object, isNested := strings.CutSuffix(name, "."+last)
-	if isNested && slices.Contains(genericNames, foldName(last)) {
-		return lastName(object) + "." + last
-	}
-	return last
-}
-
-// declares reports whether every object that a schema permits has a property at a path. One that only some alternatives
-// have does not count, because the model could choose another. known holds the results for the references so far.
-func (s *schemaSearch) declares(schema any, path []string, known map[string]bool) bool {
+// declares reports whether the objects that a schema permits have a property at a path. known holds the results for the
+// references so far.
+func (s *schemaSearch) declares(schema any, path []string, which quantifier, known map[string]bool) bool {
 	s.steps++
 	keywords, _ := schema.(map[string]any)
 	if keywords == nil || s.steps > maxSchemaSteps {
 		return false
 	}
 	if property, found := objectAt(keywords, "properties")[path[0]]; found {
-		if len(path) == 1 || s.declares(property, path[1:], known) {
+		nested := which
+		if which == someNestedAlternative {
+			nested = someAlternative
+		}
+		if len(path) == 1 || s.declares(property, path[1:], nested, known) {
 			return true
 		}
 	}
-	hasIt := func(part any) bool { return s.declares(part, path, known) }
+	hasIt := func(part any) bool { return s.declares(part, path, which, known) }
 	if target, found := keywords["$ref"].(string); found {
 		key := strconv.Itoa(len(path)) + target
 		if _, isKnown := known[key]; !isKnown {
@@ -158,7 +231,9 @@ func (s *schemaSearch) declares(schema any, path []string, known map[string]bool
 	}
 	for _, keyword := range [...]string{"anyOf", "oneOf"} {
 		objects := slices.DeleteFunc(slices.Clone(listAt(keywords, keyword)), excludesObjects)
-		if len(objects) > 0 && !slices.ContainsFunc(objects, func(part any) bool { return !hasIt(part) }) {
+		total := len(objects)
+		lacking := len(slices.DeleteFunc(objects, hasIt))
+		if lacking < total && (lacking == 0 || which == someAlternative) {
 			return true
 		}
 	}
@@ -178,7 +253,7 @@ func excludesObjects(schema any) bool {
 // visit searches a subschema, or a list of subschemas. It skips keywords such as default, whose values are no schemas.
 func (s *schemaSearch) visit(schema any, at *location) {
 	s.steps++
-	if s.steps > maxSchemaSteps || s.result.conflict != "" {
+	if s.steps > maxSchemaSteps || s.found != nil {
 		return
 	}
 	list, _ := schema.([]any)
@@ -214,44 +289,32 @@ func (s *schemaSearch) visit(schema any, at *location) {
 func (s *schemaSearch) visitProperties(properties map[string]any, at *location) {
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
 		inner := at.member(name)
-		if s.result.conflict == "" && len(inner.ahead) == 0 && !at.isBound() {
-			s.result.conflict = s.describeConflict(inner)
+		isBesideBound := len(inner.ahead) == 0 && (at.up == nil || len(at.ahead) > 0)
+		if isBesideBound && s.result.hides(inner.path()) {
+			continue
+		}
+		if s.found == nil && len(inner.ahead) == 0 && !at.isBound() {
+			if bound := s.standsFor(inner); bound != "" {
+				s.found = &lookalike{at: inner, bound: bound, isEndless: s.inRecursion}
+			}
 		}
 		s.visit(properties[name], inner)
 	}
 }
 
-// describeConflict returns why a property that is not bound withholds its tool, or "" if it does not.
-func (s *schemaSearch) describeConflict(property *location) string {
-	const maxPathBytes = 200
-	folded := foldName(property.name)
-	bound, isSpelling := s.result.spellings[folded]
-	if !isSpelling {
-		bound, isSpelling = s.result.spellings[property.up.parent+folded] // customer.id for customer_id
-	}
+// standsFor returns the bound argument that a property which is not bound may stand for, or "".
+func (s *schemaSearch) standsFor(property *location) string {
 	for _, path := range property.up.ahead {
-		if len(path) > 1 && foldName(path[0]) == folded { // Params beside params
-			bound = strings.Join(path, ".")
-			isSpelling = true
+		if len(path) > 1 && foldName(path[0]) == foldName(property.name) { // Params beside params
+			return strings.Join(path, ".")
 		}
 	}
-	if !isSpelling {
-		return ""
-	}
-	path := truncate.Bytes(property.String(), maxPathBytes)
-	switch {
-	case path == bound:
-		return fmt.Sprintf("only some alternatives of its schema have the bound argument %s", bound)
-	case strings.Contains(path, anyMember):
-		return fmt.Sprintf("the model could set %s in place of the bound argument %s, and the items of a list or a map cannot be bound", path, bound)
-	default:
-		return fmt.Sprintf("the model could set %s in place of the bound argument %s; bind that name too", path, bound)
-	}
+	return s.result.spelledBy(property.up.parent, property.name)
 }
 
 // follow visits the target of a reference.
 func (s *schemaSearch) follow(target string, at *location) {
-	use := reference{target: target}
+	use := reference{target: target, inWrapper: isWrapper(at.parent)}
 	if len(at.ahead) > 0 {
 		use.boundPath = "." + at.String()
 	}
@@ -271,7 +334,12 @@ func (s *schemaSearch) follow(target string, at *location) {
 			resolved = s.root
 		}
 	}
+	wasInRecursion := s.inRecursion
+	s.inRecursion = wasInRecursion || slices.Contains(s.following, target)
+	s.following = append(s.following, target)
 	s.visit(resolved, at)
+	s.following = s.following[:len(s.following)-1]
+	s.inRecursion = wasInRecursion
 }
 
 // resolve returns the subschema that a JSON pointer names, or nil.

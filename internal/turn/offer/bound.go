@@ -18,6 +18,8 @@ type Bindings interface {
 	IsEmpty() bool
 	// BoundFor returns the paths of a tool's bound arguments, or the reason why the tool is withheld.
 	BoundFor(public, server, name string, kind narrow.Kind, schema []byte) (paths [][]string, whyWithheld string)
+	// HiddenFor returns the paths of a tool's other arguments that no call may use, and the JSON pointers of such alternatives.
+	HiddenFor(public, server, name string, kind narrow.Kind, schema []byte) (arguments, alternatives [][]string)
 }
 
 // ShownSchema returns the input schema that a model, a program or a client of the gateway reads. It is InputSchema without
@@ -36,10 +38,15 @@ func (o *Offer) boundPaths(tool Tool) (paths [][]string, whyWithheld string) {
 	return o.bound.BoundFor(tool.Public, tool.Server, tool.Name, tool.Kind, tool.InputSchema)
 }
 
-// hideBound returns a tool whose [Tool.ShownSchema] lacks the bound arguments.
+// hideBound returns a tool whose [Tool.ShownSchema] lacks the bound arguments, and whatever would let a call avoid them.
 func (o *Offer) hideBound(tool Tool) Tool {
-	if paths, _ := o.boundPaths(tool); len(paths) > 0 {
-		tool.withoutBound = tooldefs.WithoutArguments(tool.InputSchema, paths)
+	if o.bound == nil {
+		return tool
+	}
+	bound, _ := o.boundPaths(tool)
+	hidden, alternatives := o.bound.HiddenFor(tool.Public, tool.Server, tool.Name, tool.Kind, tool.InputSchema)
+	if paths := slices.Concat(bound, hidden); len(paths) > 0 {
+		tool.withoutBound = tooldefs.WithoutArguments(tooldefs.WithoutAlternatives(tool.InputSchema, alternatives), paths)
 	}
 	return tool
 }

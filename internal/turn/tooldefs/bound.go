@@ -2,6 +2,7 @@ package tooldefs
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -32,6 +33,22 @@ func WithoutArguments(schema json.RawMessage, paths [][]string) json.RawMessage 
 		schema = moveIfReferenced(schema, argument, fmt.Sprint("_shared", i))
 	}
 	return WithoutUnusedDefs(schema)
+}
+
+// WithoutAlternatives returns a schema without the elements of anyOf or oneOf that the JSON pointers name. It leaves a list
+// as it is if a reference points into it, because the indexes would change.
+func WithoutAlternatives(schema json.RawMessage, pointers [][]string) json.RawMessage {
+	// Remove the last element first, so that the remaining pointers stay valid.
+	pointers = slices.SortedFunc(slices.Values(pointers), func(a, b []string) int {
+		return slices.CompareFunc(b, a, func(x, y string) int { return cmp.Or(len(x)-len(y), strings.Compare(x, y)) })
+	})
+	for _, pointer := range slices.CompactFunc(pointers, slices.Equal) {
+		list := `"#/` + strings.Join(pointer[:len(pointer)-1], "/") + "/"
+		if !bytes.Contains(schema, []byte(list)) {
+			schema = withoutPath(schema, pointer)
+		}
+	}
+	return schema
 }
 
 // removal removes one argument from a schema.

@@ -13,12 +13,19 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 )
 
 // pydanticSchema is what pydantic 2.13 writes for a tool whose only parameter is a model.
 const pydanticSchema = `{"$defs":{"Order":{"properties":{"customer_id":{"title":"Customer Id","type":"string"},` +
 	`"note":{"anyOf":[{"type":"string"},{"type":"null"}],"default":null,"title":"Note"}},"required":["customer_id"],"title":"Order","type":"object"}},` +
 	`"properties":{"params":{"$ref":"#/$defs/Order"}},"required":["params"],"title":"findArguments","type":"object"}`
+
+// moveSchema has the shape of Notion's tools, whose parent is a page, a database or the workspace.
+const moveSchema = `{"properties":{"parent":{"anyOf":[{"$ref":"#/$defs/Parent"},{"type":"string"}]}},"required":["parent"],"$defs":{"Parent":{"oneOf":[` +
+	`{"properties":{"type":{"const":"database_id"},"database_id":{}}},` +
+	`{"properties":{"type":{"const":"page_id"},"page_id":{}},"required":["page_id"]},` +
+	`{"properties":{"type":{"const":"workspace"}}}]}}}`
 
 var listTool = gate.NewTool("crm__list", "crm", "list", "")
 
@@ -40,10 +47,10 @@ func TestBind_WithholdsToolWithAnotherWayToTheArgument(t *testing.T) {
 		{"customer_id", `{"properties":{"customerId":{}}}`, "set customerId"},
 		{"customer_id", `{"properties":{"customerId":{},"customer_id":{}}}`, "set customerId"},
 		{"customer_id", `{"properties":{"customer":{"$ref":"#/$defs/A"},"a":{"$ref":"#/$defs/A"}},"$defs":{"A":{"properties":{"id":{}}}}}`, "set customer.id"},
-		{"customer_id", `{"properties":{"rows":{"items":{"properties":{"customer_id":{}}}}}}`, "set rows.*.customer_id"},
-		{"customer_id", `{"properties":{"customer_id":{},"or":{"items":{"$ref":"#"}}}}`, "set or.*.customer_id"},
+		{"customer_id", `{"properties":{"rows":{"items":{"properties":{"customer_id":{}}}}},"required":["rows"]}`, "set rows.*.customer_id in place of the bound argument customer_id, where"},
+		{"customer_id", `{"properties":{"customer_id":{},"or":{"items":{"$ref":"#"}}},"required":["or"]}`, "set or.*.customer_id"},
 		{"customer_id", `{"properties":{"a":{"$ref":"urn:a"}},"$defs":{"A":{"$id":"urn:a","properties":{"customer_id":{}}}}}`, "set *.customer_id"},
-		{"customer_id", `{"$anchor":"top","properties":{"customer_id":{},"or":{"$ref":"#top"}}}`, "set or.customer_id"},
+		{"customer_id", `{"$anchor":"top","properties":{"customer_id":{},"or":{"$ref":"#top"}},"required":["or"]}`, "set or.customer_id"},
 		{"customer_id", `{"allOf":[{"anyOf":[{},{"properties":{"customer_id":{}}}]}]}`, "only some alternatives"},
 		{"customer_id", pydanticSchema, "set params.customer_id"},
 		{"params.customer_id", `{"properties":{"customer_id":{}}}`, "set customer_id"},
@@ -51,11 +58,14 @@ func TestBind_WithholdsToolWithAnotherWayToTheArgument(t *testing.T) {
 		{"params.customer.id", `{"properties":{"customer_id":{}}}`, "set customer_id"},
 		{"params.customer.id", `{"properties":{"customer":{"properties":{"id":{}}}}}`, "set customer.id"},
 		{"params.id", `{"properties":{"params":{"properties":{"id":{}}},"id":{}}}`, "set id"},
+		{"customer.id", `{"properties":{"customer":{"properties":{"id":{}}},"customerId":{}}}`, "set customerId"},
+		{"id", `{"properties":{"id":{},"a":{"$ref":"#/$defs/A"},"filter":{"$ref":"#/$defs/A"}},"$defs":{"A":{"properties":{"id":{}}}}}`, "set filter.id"},
+		{"parent.page_id parent.database_id", moveSchema, "no alternative"},
 		{"params.customer_id", strings.Replace(pydanticSchema, `"params":`, `"other":{"$ref":"#/$defs/Order"},"params":`, 1), "set other.customer_id"},
 		{"params.customer_id", strings.Replace(pydanticSchema, `"params":`, `"Params":{},"params":`, 1), "set Params"},
 		{"customer_id", `{"anyOf":[` + strings.Repeat("{},", 50_000) + `{}]}`, "too large"},
 	} {
-		if _, why := bindNames(t, test.name).Bound(listTool, []byte(test.schema)); !strings.Contains(why, test.want) {
+		if _, why := bindNames(t, strings.Fields(test.name)...).Bound(listTool, []byte(test.schema)); !strings.Contains(why, test.want) {
 			t.Errorf("%s in %.200s: the reason is %q, want %q", test.name, test.schema, why, test.want)
 		}
 	}
@@ -91,6 +101,12 @@ func TestBind_SetsTheArgumentWhereTheSchemaHasIt(t *testing.T) {
 		{"owner.id", `{"properties":{"id":{}}}`, `{"id":1}`, `{"id":1}`},
 		{"owner.id", `{"properties":{"rows":{"items":{"properties":{"id":{}}}}}}`, `{"rows":[{"id":1}]}`, `{"rows":[{"id":1}]}`},
 		{"owner.id", `{}`, `{"id":1,"owner_id":2}`, `{"id":1}`},
+		{
+			"customer.id", `{"properties":{"customer":{"properties":{"id":{}}},"order":{"properties":{"id":{}}},"id":{}}}`,
+			`{"order":{"id":1},"id":2,"customer_id":3,"customer":{"ID":4,"address":{"id":5}}}`,
+			`{"customer":{"id":"acme","address":{"id":5}},"order":{"id":1},"id":2}`,
+		},
+		{"id", `{"properties":{"id":{},"order":{"properties":{"id":{}}}}}`, `{"ID":2,"order":{"id":1}}`, `{"id":"acme","order":{"id":1}}`},
 		{"account.Name", `{"properties":{"name":{}}}`, `{"name":"n"}`, `{"name":"n"}`},
 	} {
 		got, err := bindNames(t, strings.Fields(test.names)...).Apply(harness.Acme, listTool, []byte(test.schema), []byte(test.arguments))
@@ -104,6 +120,83 @@ func TestBind_SetsTheArgumentWhereTheSchemaHasIt(t *testing.T) {
 		_, err := bindNames(t, "params.customer_id").Apply(harness.Acme, listTool, []byte(pydanticSchema), []byte(arguments))
 		if failure.KindOf(err) != failure.KindInvalidArguments {
 			t.Errorf("%s got %v", arguments, err)
+		}
+	}
+}
+
+func TestBind_HidesAndRejectsWhatWouldAvoidTheValue(t *testing.T) {
+	const rows = `"rows":{"items":{"$ref":"#/$defs/Row"}}`
+	const row = `"$defs":{"Row":{"properties":{"project_id":{}}}}`
+	for _, test := range []struct {
+		name, schema, shown string
+		accepted, rejected  []string
+	}{
+		{
+			name:     "project_id",
+			schema:   `{"properties":{"project_id":{},"title":{},` + rows + `,"more":{"items":{"$ref":"#/$defs/Row"}}},` + row + `}`,
+			shown:    `{"properties":{"title":{}}}`,
+			accepted: []string{`{"title":"t"}`, `{"rows":null}`},
+			rejected: []string{`{"rows":[{"project_id":1}]}`, `{"more":[{}]}`, `{"Rows":[{}]}`},
+		},
+		{
+			name:     "params.project_id",
+			schema:   `{"properties":{"params":{"properties":{"project_id":{},"title":{},` + rows + `}}},"required":["params"],` + row + `}`,
+			shown:    `{"properties":{"params":{"properties":{"title":{}}}},"required":["params"]}`,
+			accepted: []string{`{"params":{"title":"t"}}`},
+			rejected: []string{`{"params":{"rows":[{}]}}`},
+		},
+		{
+			name:     "project_id", // no list of names could bind it at every depth
+			schema:   `{"properties":{"project_id":{},"title":{},"next":{"$ref":"#"}}}`,
+			shown:    `{"properties":{"title":{}}}`,
+			rejected: []string{`{"next":{"next":{"project_id":1}}}`},
+		},
+		{
+			name:   "parent.page_id",
+			schema: moveSchema,
+			shown: `{"properties":{"parent":{"anyOf":[{"$ref":"#/$defs/Parent"},{"type":"string"}]}},"required":["parent"],` +
+				`"$defs":{"Parent":{"oneOf":[{"properties":{"type":{"const":"page_id"}}}]}}}`,
+			accepted: []string{`{"parent":{}}`, `{"parent":{"type":"page_id","page_id":"other"}}`},
+			rejected: []string{`{"parent":{"type":"workspace"}}`, `{"parent":{"database_id":1}}`, `{"parent":{"undeclared_id":1}}`, `{"parent":"{}"}`},
+		},
+		{
+			name:     "parent.page_id",
+			schema:   `{"properties":{"parent":{"anyOf":[{"properties":{"page_id":{},"after":{}}},{"properties":{"type":{"const":"workspace"}}}]}}}`,
+			shown:    `{"properties":{"parent":{"anyOf":[{"properties":{"after":{}}}]}}}`,
+			accepted: []string{`{}`, `{"parent":{"type":"page_id","after":1}}`},
+			rejected: []string{`{"parent":{"type":"workspace"}}`},
+		},
+	} {
+		bindings := bindNames(t, test.name)
+		schema := []byte(test.schema)
+		paths, why := bindings.Bound(listTool, schema)
+		hidden, alternatives := bindings.HiddenFor(listTool.Public, "crm", "list", listTool.Kind, schema)
+		shown := tooldefs.WithoutArguments(tooldefs.WithoutAlternatives(schema, alternatives), slices.Concat(paths, hidden))
+		if why != "" || string(shown) != test.shown {
+			t.Errorf("%s is shown as %s (%s), want %s", schema, shown, why, test.shown)
+		}
+		for _, arguments := range test.accepted {
+			if got, err := bindings.Apply(harness.Acme, listTool, schema, []byte(arguments)); !strings.Contains(string(got), `_id":"acme"`) {
+				t.Errorf("%s with %s: got %s, %v", schema, arguments, got, err)
+			}
+		}
+		for _, arguments := range test.rejected {
+			if got, err := bindings.Apply(harness.Acme, listTool, schema, []byte(arguments)); failure.KindOf(err) != failure.KindInvalidArguments {
+				t.Errorf("%s with %s: got %s, %v", schema, arguments, got, err)
+			}
+		}
+	}
+}
+
+func TestBind_AdviceWithholdsNoOtherTool(t *testing.T) {
+	orders := gate.NewTool("crm__orders", "crm", "orders", "")
+	nested := []byte(`{"properties":{"order":{"properties":{"customer":{"properties":{"id":{}}}}}}}`)
+	if _, why := bindNames(t, "customer_id").Bound(orders, nested); !strings.Contains(why, "set order.customer.id") {
+		t.Errorf("the advice is %q", why)
+	}
+	for _, schema := range [][]byte{nested, []byte(crmSchema)} {
+		if _, why := bindNames(t, "customer_id", "order.customer.id").Bound(orders, schema); why != "" {
+			t.Errorf("%s is withheld: %s", schema, why)
 		}
 	}
 }
@@ -145,6 +238,7 @@ func TestBind_RealCatalogues(t *testing.T) {
 		{"github", "repo", nil},
 		{"notion", "user_id", nil},
 		{"notion", "page_id", []string{"API-post-page", "API-create-a-comment", "API-create-a-data-source", "API-move-page"}}, // parent.page_id
+		{"notion", "page_id parent.page_id", nil},
 		{"playwright", "url", nil},
 	} {
 		var catalogue struct {
@@ -156,7 +250,7 @@ func TestBind_RealCatalogues(t *testing.T) {
 		check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(root, "catalogues", test.file+".json")))(t), &catalogue))
 		var withheld []string
 		for _, tool := range catalogue.Tools {
-			if _, why := bindNames(t, test.name).Bound(listTool, tool.InputSchema); why != "" {
+			if _, why := bindNames(t, strings.Fields(test.name)...).Bound(listTool, tool.InputSchema); why != "" {
 				t.Log(tool.Name, why)
 				withheld = append(withheld, tool.Name)
 			}
