@@ -162,8 +162,11 @@ func (s *sheetReader) cellValue(element *node, at address) string {
 		return s.textValue(s.strings[index], style)
 	case kind == "str", kind == "inlineStr":
 		return s.textValue(richText{{text: unescape(value)}}, style)
-	case kind == "e" && value == "#VALUE!" && element.attr("vm") != "": // how Excel stores a picture or a linked record in a cell
-		return s.omit(embeddedObject)
+	case kind == "e" && value == "#VALUE!" && element.attr("vm") != "":
+		value = s.richError(element.attr("vm"))
+		if value == "" {
+			return s.omit(embeddedObject)
+		}
 	case kind == "b":
 		value = strings.ToUpper(strconv.FormatBool(isTrue(value)))
 	case kind == "", kind == "n":

@@ -15,6 +15,12 @@ func textCell(reference, text string) string {
 	return `<c r="` + reference + `" t="inlineStr"><is><t>` + text + "</t></is></c>"
 }
 
+func richCell(vm string) string { return `<c t="e" vm="` + vm + `"><v>#VALUE!</v></c>` }
+
+func richBlock(index string) string {
+	return `<bk><extLst><ext><rvb i="` + index + `"/></ext></extLst></bk>`
+}
+
 func sheetExamples(t testing.TB) map[string]example {
 	const title = "[sheet \"S\"]\n"
 	const array = `<row><c><f t="array" ref="A1:B2">X1:Y2*2</f><v>0</v></c><c><v>0</v></c><c><v>0</v></c></row>` +
@@ -65,6 +71,19 @@ func sheetExamples(t testing.TB) map[string]example {
 		"formulas": {
 			file: sheetFile(`<row><c><f t="shared" si="0">X1*2</f></c><c><f t="shared" si="0"/></c><c t="e"><f>1/0</f><v>#DIV/0!</v></c><c><f>1-1</f><v>0</v></c></row>`, ""),
 			want: title + "=X1*2,[formula filled from A1],#DIV/0!,0",
+		},
+		"newer errors, and a picture in a cell": {
+			file: sheetFile(`<row>`+richCell("1")+richCell("2")+richCell("3")+richCell("9")+`<c t="e"><v>#VALUE!</v></c></row>`, "").
+				add(bookMain, "sheetMetadata", "xl/metadata.xml", "metadata",
+					`<metadataTypes><metadataType name="XLDAPR"/><metadataType name="XLRICHVALUE"/></metadataTypes>`+
+						`<futureMetadata name="XLDAPR"><bk/></futureMetadata>`+
+						`<futureMetadata name="XLRICHVALUE">`+richBlock("2")+richBlock("0")+richBlock("1")+`</futureMetadata>`+
+						`<valueMetadata><bk><rc t="2" v="1"/></bk><bk><rc t="2" v="0"/></bk><bk><rc t="2" v="2"/></bk></valueMetadata>`).
+				add(bookMain, "rdRichValueStructure", "xl/structures.xml", "rvStructures",
+					`<s t="_error"><k n="colOffset"/><k n="errorType"/></s><s t="_localImage"><k n="id"/></s><s t="_error"><k n="errorType"/></s>`).
+				add(bookMain, "rdRichValue", "xl/values.xml", "rvData", `<rv s="0"><v>0</v><v>8</v></rv><rv s="1"><v>8</v></rv><rv s="2"><v>13</v></rv>`),
+			want:  title + "#SPILL!,#CALC!,[embedded object],[embedded object],#VALUE!\n\n[not shown: 2 embedded objects]",
+			warns: true,
 		},
 		"formulas of the type text": {
 			file: sheetFile(`<row><c t="str"><f>A2*B2</f></c><c t="str"><f>""</f><v/></c><c t="inlineStr"><f>X1</f><is><t>end</t></is></c></row>`, ""),

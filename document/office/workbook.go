@@ -14,6 +14,9 @@ import (
 // workbookReader holds what the sheets of an Excel file share.
 type workbookReader struct {
 	*reader
+	main *part
+	// richErrors holds the errors to which cells refer with the attribute "vm". It is nil until a cell has that.
+	richErrors map[int]string
 	// strings holds the texts to which cells refer by index.
 	strings []richText
 	// styles holds the styles to which cells refer by index.
@@ -31,6 +34,7 @@ func (r *reader) workbook(main *part) {
 	root := main.require()
 	b := &workbookReader{
 		reader:         r,
+		main:           main,
 		authors:        readAuthors(main, "person"),
 		uses1904:       isTrue(root.child("workbookPr").attr("date1904")),
 		isUncalculated: isTrue(root.child("calcPr").attr("fullCalcOnLoad")),
