@@ -83,13 +83,24 @@ func (f *Fields) Verbatim() *messages.ToolResult {
 	if !utf8.Valid(f.raw) {
 		result.Raw = []byte(rawjson.ValidText(f.raw))
 	}
-	if rawjson.IsSet(f.isError) || f.hasError || rawjson.FirstByte(f.Content) != '[' {
-		if rendered := f.Render(); rendered.GetIsError() {
-			result.IsError = true
-			result.Text = excerpt(rendered.GetText())
-		}
+	if text, isError := f.ErrorText(); isError {
+		result.IsError = true
+		result.Text = excerpt(text)
 	}
 	return result
+}
+
+// ErrorText reports whether [Fields.Render] treats the result as an error, and if so returns its text. It does not render an
+// ordinary success.
+func (f *Fields) ErrorText() (text string, isError bool) {
+	if !rawjson.IsSet(f.isError) && !f.hasError && rawjson.FirstByte(f.Content) == '[' {
+		return "", false
+	}
+	rendered := f.Render()
+	if !rendered.GetIsError() {
+		return "", false
+	}
+	return rendered.GetText(), true
 }
 
 // maxExcerpt limits a server's text in a placeholder or message, in runes.
