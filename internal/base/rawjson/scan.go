@@ -144,6 +144,9 @@ func Depth(data []byte) (deepest int) {
 	return deepest
 }
 
+// IsTooDeep reports whether data, which need not be valid JSON, is nested beyond [DepthLimit].
+func IsTooDeep(data []byte) bool { return len(data) > DepthLimit && Depth(data) > DepthLimit }
+
 func isScalar(b byte) bool {
 	isLetter := ('a' <= b && b <= 'z') || b == 'E'
 	isDigit := '0' <= b && b <= '9'

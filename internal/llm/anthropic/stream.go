@@ -81,8 +81,9 @@ type delta struct {
 // openBlock is a content block and the deltas that it has received.
 type openBlock struct {
 	block
-	// content is the text, thinking or tool input.
+	// content is the text or the thinking, and arguments is a tool's input.
 	content, signature strings.Builder
+	arguments          client.StreamedArguments
 }
 
 // blockKey identifies an open block. It includes the type, so that a delta reaches only a block of its own kind even if a
@@ -238,7 +239,7 @@ func (a *responseDecoder) addDelta(index string, d delta, onText func(string)) {
 		a.Discard(client.Citations)
 	case "input_json_delta":
 		if b := a.byKey[blockKey{index, "tool_use"}]; b != nil {
-			b.content.WriteString(d.PartialJSON)
+			b.arguments.Add(d.PartialJSON)
 		}
 	case "thinking_delta", "signature_delta":
 		if b := a.byKey[blockKey{index, "thinking"}]; b != nil {
@@ -251,7 +252,8 @@ func (a *responseDecoder) addDelta(index string, d delta, onText func(string)) {
 
 // truncated reports whether the block is a call whose input has started but is not valid JSON.
 func (b *openBlock) truncated() bool {
-	return b.Type == "tool_use" && b.content.Len() > 0 && !json.Valid([]byte(b.content.String()))
+	input := b.arguments.Final()
+	return b.Type == "tool_use" && input != "" && !json.Valid([]byte(input))
 }
 
 func (a *responseDecoder) addUsage(raw json.RawMessage) {
@@ -304,7 +306,7 @@ func (a *responseDecoder) Response() model.Response {
 // deltas.
 func (b *openBlock) hostedBlock() json.RawMessage {
 	var members map[string]json.RawMessage
-	if input := []byte(b.content.String()); json.Valid(input) && json.Unmarshal(b.hosted, &members) == nil {
+	if input := []byte(b.arguments.Final()); json.Valid(input) && json.Unmarshal(b.hosted, &members) == nil {
 		members["input"] = input
 		whole, _ := json.Marshal(members) // every member is valid
 		return whole
@@ -313,7 +315,7 @@ func (b *openBlock) hostedBlock() json.RawMessage {
 }
 
 func (b *openBlock) call() model.ToolCall {
-	call := model.ToolCall{Name: b.Name, Arguments: b.content.String()}
+	call := model.ToolCall{Name: b.Name, Arguments: b.arguments.Final()}
 	// An ID with characters other than letters, digits, "_" and "-" would make the API reject the next request. Leave
 	// such an ID empty, and the client generates one.
 	if endpoint.IsPlain(b.ID) {

@@ -148,10 +148,15 @@ func WriteArguments(body *bytes.Buffer, raw string) error {
 	switch arguments := strings.TrimSpace(raw); {
 	case arguments == "":
 		body.WriteString(`{}`)
-	case strings.HasPrefix(arguments, "{") && json.Valid([]byte(arguments)) && utf8.ValidString(arguments):
+	case strings.HasPrefix(arguments, "{") && isPortable([]byte(arguments)):
 		body.WriteString(arguments)
 	default:
 		return Write(body, map[string]string{"INVALID_JSON": raw})
 	}
 	return nil
+}
+
+// isPortable reports whether data is JSON that an endpoint can decode.
+func isPortable(data []byte) bool {
+	return json.Valid(data) && utf8.Valid(data) && !rawjson.IsTooDeep(data)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
@@ -21,9 +22,9 @@ type callDelta struct {
 // call accumulates the deltas of one tool call.
 type call struct {
 	index, id, name string
-	arguments       strings.Builder
+	arguments       client.StreamedArguments
 	// nesting tracks the arguments' brackets, so that each delta does not require parsing them again.
-	nesting nesting
+	nesting rawjson.Nesting
 	// extra is the call's extra_content, which holds Gemini's thought signature.
 	extra json.RawMessage
 }
@@ -63,15 +64,15 @@ func (c *calls) add(d callDelta, meter *client.Meter) {
 	}
 	// Servers send a name once, repeat it in every delta, or split it across deltas, as in "look" and "up". So a name that
 	// differs from the one so far is appended, but only until the arguments start.
-	if name != target.name && target.arguments.Len() == 0 {
+	if name != target.name && target.arguments.Joined() == "" {
 		target.name += name
 		meter.AddOutput(len(name))
 		meter.Grow(len(target.name)) // the whole name, which was just copied
 	}
 	meter.Grow(len(arguments))
 	meter.AddOutput(len(arguments))
-	target.arguments.WriteString(arguments)
-	target.nesting.scan(arguments)
+	target.arguments.Add(arguments)
+	target.nesting.Add([]byte(arguments))
 	updateExtra(&target.extra, d.Extra, meter)
 }
 
@@ -122,41 +123,6 @@ func (c *call) endsBefore(d callDelta) bool {
 }
 
 // isComplete reports whether the arguments so far are a complete JSON object.
-func (c *call) isComplete() bool { return c.nesting.ended && json.Valid([]byte(c.arguments.String())) }
-
-// nesting tracks the bracket depth of a streamed object. It does not validate JSON.
-type nesting struct {
-	depth           int
-	quoted, escaped bool
-	// ended is set if the object is closed and only white space follows. broken is set once the text can no longer be one
-	// object, as in "{}x".
-	ended, broken bool
-}
-
-// scan updates the bracket depth and the other state with d, the next fragment of the arguments.
-func (n *nesting) scan(d string) {
-	for i := range len(d) {
-		c := d[i]
-		switch {
-		case n.broken:
-			return
-		case n.escaped:
-			n.escaped = false
-		case n.quoted:
-			n.escaped = c == '\\'
-			n.quoted = c != '"'
-		case c == ' ' || c == '\t' || c == '\n' || c == '\r':
-		case n.ended:
-			n.ended = false
-			n.broken = true
-		case c == '"':
-			n.quoted = true
-		case c == '{' || c == '[':
-			n.depth++
-		case c == '}' || c == ']':
-			n.depth--
-			n.ended = n.depth == 0 && c == '}'
-			n.broken = n.depth < 0
-		}
-	}
+func (c *call) isComplete() bool {
+	return c.nesting.Closed() && client.IsWholeObject(c.arguments.Joined())
 }

@@ -51,8 +51,9 @@ type outputItem struct {
 	phase string
 	// refused marks a message that is a refusal.
 	refused bool
-	// streamed is the text of a message or the arguments of a call.
-	streamed strings.Builder
+	// streamed is the text of a message, and streamedArguments holds the deltas of a call.
+	streamed          strings.Builder
+	streamedArguments client.StreamedArguments
 	// size is the number of bytes of this item that have been counted toward the response's size limit.
 	size int
 }
@@ -100,6 +101,11 @@ func (d *responseDecoder) decode(data []byte, onText func(string)) (over bool, f
 		if kind == "response.output_item.done" {
 			d.complete(item, value, onText)
 		}
+	case "response.function_call_arguments.done":
+		item := d.byIndex[itemKey{index, "function_call"}]
+		if item != nil && event.Get("output_index").Exists() && !client.HasArguments(item.arguments()) {
+			d.addArguments(item, event.Get("arguments").Str)
+		}
 	case "response.output_text.annotation.added":
 		if hasCitation(event.Get("annotation")) {
 			d.Discard(client.Citations)
@@ -130,10 +136,7 @@ func (d *responseDecoder) addDelta(event responseDelta, onText func(string)) {
 		item.refused = item.refused || event.kind == "response.refusal.delta"
 		d.addText(item, event.text, onText)
 	case "response.function_call_arguments.delta":
-		item := d.item(event.index, "function_call")
-		item.streamed.WriteString(event.text)
-		d.AddOutput(len(event.text))
-		d.measure(item)
+		d.addArguments(d.item(event.index, "function_call"), event.text)
 	case "response.reasoning_summary_text.delta", "response.reasoning_text.delta", "response.reasoning.delta":
 		d.Grow(len(event.text))
 		d.reasoningEvent = cmp.Or(d.reasoningEvent, event.kind)
@@ -147,10 +150,25 @@ func (d *responseDecoder) addDelta(event responseDelta, onText func(string)) {
 	}
 }
 
+func (d *responseDecoder) addArguments(item *outputItem, delta string) {
+	item.streamedArguments.Add(delta)
+	d.AddOutput(len(delta))
+	d.measure(item)
+}
+
+// arguments returns the arguments of a call. Some servers leave them out of the item, and send them only as deltas.
+func (i *outputItem) arguments() string {
+	own := i.value.Get("arguments").String()
+	if client.HasArguments(own) {
+		return own
+	}
+	return cmp.Or(i.streamedArguments.Final(), own)
+}
+
 // measure counts an item's growth toward the limit on the response's size. The item's final value repeats the text that was
 // streamed, so only the larger of the two counts.
 func (d *responseDecoder) measure(item *outputItem) {
-	size := max(item.streamed.Len(), len(item.value.Raw))
+	size := max(item.streamed.Len(), len(item.streamedArguments.Joined()), len(item.value.Raw))
 	d.Grow(size - item.size)
 	item.size = size
 }
@@ -192,7 +210,7 @@ func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText 
 	if item.kind == "reasoning" && !item.done && d.reasoningEvent == "" {
 		d.showReasoningItem(value)
 	}
-	if item.kind == "function_call" && item.streamed.Len() == 0 { // the arguments have arrived whole
+	if item.kind == "function_call" && item.streamedArguments.Joined() == "" { // the arguments have arrived whole
 		d.AddOutput(len(value.Get("arguments").String()))
 	}
 	item.setValue(value)
@@ -244,8 +262,12 @@ func (d *responseDecoder) finish(response gjson.Result, status string, onText fu
 	}
 	// The final output repeats the streamed items, but not always at the same indexes. So match them by type and order.
 	streamed := map[string][]*outputItem{}
+	callsByID := map[string]*outputItem{}
 	for _, item := range d.items {
 		streamed[item.kind] = append(streamed[item.kind], item)
+		if id := item.value.Get("call_id").Str; id != "" {
+			callsByID[id] = item
+		}
 	}
 	for _, value := range response.Get("output").Array() {
 		item := &outputItem{kind: value.Get("type").Str}
@@ -259,6 +281,9 @@ func (d *responseDecoder) finish(response gjson.Result, status string, onText fu
 		lacksReasoning := item.kind == "reasoning" && !item.replayable()
 		if !item.done || lacksReasoning {
 			d.complete(item, value, onText)
+		}
+		if item.kind == "function_call" {
+			d.supplyArguments(item, value, callsByID)
 		}
 	}
 	d.usage, _ = usageOf(json.RawMessage(response.Get("usage").Raw))
@@ -275,6 +300,19 @@ func (d *responseDecoder) finish(response gjson.Result, status string, onText fu
 		return d.End(cmp.Or(response.Get("incomplete_details.reason").Str, "incomplete"))
 	default:
 		return d.End("error")
+	}
+}
+
+// supplyArguments handles a server that sends a call's arguments only in the final output. value is a call of that output, and
+// item is the streamed call at the same position. If their IDs differ, the ID decides.
+func (d *responseDecoder) supplyArguments(item *outputItem, value gjson.Result, callsByID map[string]*outputItem) {
+	if id := value.Get("call_id").Str; id != item.value.Get("call_id").Str {
+		item = cmp.Or(callsByID[id], item)
+	}
+	isSameTool := item.value.Get("name").Str == value.Get("name").Str
+	if isSameTool && !client.HasArguments(item.arguments()) {
+		item.streamedArguments = client.StreamedArguments{}
+		d.addArguments(item, value.Get("arguments").String())
 	}
 }
 
@@ -311,7 +349,7 @@ func (d *responseDecoder) Response() model.Response {
 			response.ToolCalls = append(response.ToolCalls, model.ToolCall{
 				ID:        item.value.Get("call_id").Str,
 				Name:      item.value.Get("name").Str,
-				Arguments: cmp.Or(item.value.Get("arguments").String(), item.streamed.String()),
+				Arguments: item.arguments(),
 			})
 		}
 	}

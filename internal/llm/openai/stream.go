@@ -229,7 +229,7 @@ func (a *chatDecoder) looksComplete() bool {
 	for _, c := range a.calls.started {
 		// If a call has no arguments, the tool may take none, or the stream may have broken off before them. The token
 		// usage comes at the end of a stream. So if the usage has arrived, the call is complete.
-		hasNoArguments := c.arguments.Len() == 0 && a.usage.Output != nil
+		hasNoArguments := c.arguments.Joined() == "" && a.usage.Output != nil
 		if !c.isComplete() && !hasNoArguments {
 			return false
 		}
@@ -334,7 +334,7 @@ func (a *chatDecoder) Response() model.Response {
 		response.Parts = append(response.Parts, model.Part{Type: model.PartText, Text: response.Text})
 	}
 	for _, c := range a.calls.started {
-		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: c.id, Name: c.name, Arguments: c.arguments.String()})
+		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: c.id, Name: c.name, Arguments: c.arguments.Final()})
 		part := model.Part{Type: model.PartToolCall}
 		if c.extra != nil {
 			part.Name = fieldExtra

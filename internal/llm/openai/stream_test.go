@@ -100,6 +100,13 @@ func TestGenerate_ReassemblesToolCallDeltas(t *testing.T) {
 		"the id of an earlier turn": {[]string{
 			toolCallsChunk(`{"index":0,"id":"old","function":{"name":"f","arguments":"{\"x\":1}"}}`),
 		}, []model.ToolCall{{ID: "call_3", Name: "f", Arguments: `{"x":1}`}}},
+		"each delta repeats the arguments so far": {[]string{
+			toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{"}}`),
+			toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{\"x\""}}`),
+			toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{\"x\":1}"}}`),
+			toolCallsChunk(`{"index":0,"function":{"arguments":""}}`),
+			toolCallsChunk(`{"index":1,"id":"b","function":{"name":"g","arguments":"{\"y\":2}"}}`),
+		}, []model.ToolCall{one, two}},
 		"odd types": {[]string{
 			toolCallsChunk(`{"index":"0","id":7,"function":{"name":"f","arguments":"{\"x\""}}`),
 			toolCallsChunk(`{"index":"0","id":null,"function":{"name":null,"arguments":":1}"}}`),

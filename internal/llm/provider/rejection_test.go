@@ -43,6 +43,10 @@ var rejections = []struct {
 	{403, `{"error":{"message":"Review.","code":"403","provider_specific_fields":{"code":"misalignment_policy_violation"}}}`, Stopped, "Review."},
 	{0, `{"error":{"message":"Review.","code":"500","provider_specific_fields":{"code":"misalignment_policy_violation"}}}`, Stopped, "Review."},
 	{0, `{"error":{"message":"Oops.","provider_specific_fields":{"code":"invalid_state"}}}`, Transient, "Oops."},
+	{0, `{"code":"data_residency_mismatch","message":"Wrong region."}`, Denied, "region"},
+	{400, `{"error":{"code":"data_residency_mismatch","message":"Wrong region."}}`, Denied, "region"},
+	{0, `{"code":"server_error","message":"The data_residency service is down."}`, Transient, "down"},
+	{0, `{"code":"failed_to_download_image","message":"No image."}`, Invalid, "image"},
 	{413, `<html>`, Overflow, ""},
 	{0, `{"error":{"code":"context_length_exceeded"}}`, Overflow, ""},
 }

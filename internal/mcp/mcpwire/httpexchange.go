@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/bounded"
 	"github.com/psych-systems/psych-go/internal/base/membudget"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
@@ -91,13 +92,14 @@ func (x *httpExchange) abortStalled() { x.ctx.End(membudget.ErrStalled) }
 // idleReader reads a response body and resets the idle timeout whenever data arrives.
 type idleReader struct {
 	exchange *httpExchange
-	body     io.ReadCloser
+	body     io.Reader
+	timeout  time.Duration
 }
 
 // withIdleTimeout starts the idle timeout and returns a reader for body.
-func (x *httpExchange) withIdleTimeout(body io.ReadCloser) *idleReader {
+func (x *httpExchange) withIdleTimeout(body io.Reader) *idleReader {
 	x.ctx.EndAfter(x.wire.IdleTimeout, x.wire.idleErr)
-	return &idleReader{exchange: x, body: body}
+	return &idleReader{exchange: x, body: body, timeout: x.wire.IdleTimeout}
 }
 
 // streamReader returns the reader for a response that is an event stream. A tool may work for a long time without
@@ -114,7 +116,7 @@ func (x *httpExchange) streamReader(body io.ReadCloser) io.Reader {
 func (a *idleReader) Read(p []byte) (int, error) {
 	n, err := a.body.Read(p)
 	if n > 0 {
-		a.exchange.ctx.EndAfter(a.exchange.wire.IdleTimeout, a.exchange.wire.idleErr)
+		a.exchange.ctx.EndAfter(a.timeout, a.exchange.wire.idleErr)
 		if until := a.exchange.until; !until.IsZero() && time.Now().After(until) {
 			a.exchange.ctx.End(errRequestTimeout)
 			return n, errRequestTimeout
@@ -130,7 +132,7 @@ func (a *idleReader) charged() io.Reader {
 		return a
 	}
 	return membudget.Reader(a.exchange.ctx, readerFunc(func(p []byte) (int, error) {
-		a.exchange.ctx.EndAfter(a.exchange.wire.IdleTimeout, a.exchange.wire.idleErr)
+		a.exchange.ctx.EndAfter(a.timeout, a.exchange.wire.idleErr)
 		defer a.exchange.ctx.StopTimer()
 		return a.Read(p)
 	}), a.exchange.abortStalled)
@@ -140,9 +142,10 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// readAll reads the whole body, up to the response size limit. hint is the response's Content-Length, or -1.
+// readAll reads a whole JSON body, up to the response size limit. hint is the response's Content-Length, or -1.
 func (a *idleReader) readAll(hint int64) ([]byte, *Fault) {
 	x := a.exchange
+	a.body = &rawjson.BodyReader{Body: a.body, OnComplete: func() { a.timeout = min(a.timeout, drainTimeout) }}
 	source := a.charged()
 	// If the length is known, bounded.ReadAll allocates the whole buffer before it reads anything. So charge the memory
 	// budget for all of it in advance, with the idle timer stopped in case that has to wait.
@@ -151,7 +154,8 @@ func (a *idleReader) readAll(hint int64) ([]byte, *Fault) {
 		if err := membudget.Charge(x.ctx, hint*membudget.Copies); err != nil {
 			return nil, x.transportFault(err)
 		}
-		source = membudget.Prepaid(x.ctx, x.withIdleTimeout(a.body), x.abortStalled)
+		x.ctx.EndAfter(a.timeout, x.wire.idleErr)
+		source = membudget.Prepaid(x.ctx, a, x.abortStalled)
 	}
 	body, err := bounded.ReadAll(source, hint, x.wire.responseLimit())
 	if err != nil {

@@ -125,3 +125,25 @@ func TestCallTool_NoIdleTimeoutWithDeadline(t *testing.T) {
 		}
 	})
 }
+
+func TestCallTool_AcceptsAWholeReplyWhoseResponseStaysOpen(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		for _, version := range []string{modern, legacy} {
+			p := newPeer(t, version)
+			for tool, body := range map[string]string{"whole": "$REPLY\n", "part": `{"jsonrpc":"2.0","id":$ID,"result":{}`} {
+				p.handle(tool, func(w http.ResponseWriter, r *request) {
+					raw(http.StatusOK, "application/json", body)(w, r)
+					hangs(w, r)
+				})
+			}
+			s := connect(t, p, func(o *mcpwire.Options) { o.IdleTimeout = 10 * time.Second })
+			start := time.Now()
+			if text, err := call(t.Context(), s, "whole"); err != nil || text != "ok" || time.Since(start) > time.Second {
+				t.Errorf("%s: after %s, got %q, %v", version, time.Since(start), text, err)
+			}
+			if _, err := call(t.Context(), s, "part"); err == nil || time.Since(start) < 10*time.Second {
+				t.Errorf("%s: after %s, a part of a reply gave %v", version, time.Since(start), err)
+			}
+		}
+	})
+}

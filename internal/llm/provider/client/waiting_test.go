@@ -118,3 +118,20 @@ func TestGenerate_ReportsErrorThatFollowsFailure(t *testing.T) {
 		})
 	}
 }
+
+func TestGenerate_AcceptsAWholeDocumentWhoseResponseStaysOpen(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		staysOpen := func(w http.ResponseWriter, r *http.Request, _ string) bool {
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprint(w, `{"choices":[{"message":{"content":"Hi"},"finish_reason":"stop"}]}`)
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+			return true
+		}
+		start := time.Now()
+		response, err := serve(t, chat, staysOpen).Generate(t.Context(), conversation(), nil)
+		if err != nil || response.Text != "Hi" || time.Since(start) > time.Second {
+			t.Errorf("after %s, got %q and the error %v", time.Since(start), response.Text, err)
+		}
+	})
+}
