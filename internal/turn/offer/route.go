@@ -285,7 +285,7 @@ func (t Tool) hasInput() bool {
 }
 
 // parseArguments returns the arguments of a call as a JSON object, and fails if they are not one or exceed
-// [gate.MaxArgumentBytes]. Empty arguments mean {}. It does not check them against the tool's schema.
+// [gate.MaxArgumentBytes] or [rawjson.DepthLimit]. Empty arguments mean {}. It does not check them against the tool's schema.
 func parseArguments(tool, arguments string) (json.RawMessage, error) {
 	text := strings.TrimSpace(arguments)
 	if text == "" {
@@ -295,6 +295,9 @@ func parseArguments(tool, arguments string) (json.RawMessage, error) {
 		return nil, invalidArguments(tool, fmt.Sprintf("%d bytes exceed the limit of %d", len(text), gate.MaxArgumentBytes), nil)
 	}
 	data := []byte(text)
+	if rawjson.IsTooDeep(data) {
+		return nil, invalidArguments(tool, fmt.Sprintf("they are nested more than %d levels deep", rawjson.DepthLimit), nil)
+	}
 	if data[0] == '{' && rawjson.Valid(data) {
 		return data, nil
 	}
