@@ -16,7 +16,8 @@ import (
 // that were offered before it have their results, and the later calls after it has. Reads overlap.
 //
 // An earlier call may never be claimed, as when no process has its function. A claim therefore waits briefly for another
-// process to take such a call, and then overtakes it.
+// process to take such a call, and then overtakes it. That wait starts only once the earlier call's own turn has come: in read,
+// write, read, no process can claim the write while the first read runs.
 
 const (
 	// overtakeAfter is how long a claim waits for an earlier call that no process executes.
@@ -38,13 +39,15 @@ func checkTurn(state *journal.State, own *journal.Call, waited time.Duration, no
 	var unclaimed int
 	for i := range state.Calls {
 		other := &state.Calls[i]
-		isOpen := other.Wait != nil && other.Decision == nil
 		switch {
-		case other == own || !isOpen || !mustNotOverlap(state, own, other):
-		case other.Claim != nil && now.Before(other.Claim.ExpiresAt):
+		case other == own || !isOffered(other) || !mustNotOverlap(state, own, other):
+		case isRunning(other, now):
 			running = other
 		case other.WaitSeq < own.WaitSeq && !isOvertaken(state, other, own):
 			unclaimed++
+			if running == nil {
+				running = runningBefore(state, other, now)
+			}
 		}
 	}
 	timeout := overtakeAfter + overtakeStep*time.Duration(min(unclaimed-1, maxOvertakeSteps))
@@ -57,6 +60,23 @@ func checkTurn(state *journal.State, own *journal.Call, waited time.Duration, no
 	default:
 		return errTryAgain
 	}
+}
+
+func isOffered(call *journal.Call) bool { return call.Wait != nil && call.Decision == nil }
+
+func isRunning(call *journal.Call, now time.Time) bool {
+	return isOffered(call) && call.Claim != nil && now.Before(call.Claim.ExpiresAt)
+}
+
+// runningBefore returns an earlier call that is running, and for which an unclaimed call must wait, or nil.
+func runningBefore(state *journal.State, unclaimed *journal.Call, now time.Time) *journal.Call {
+	for i := range state.Calls {
+		other := &state.Calls[i]
+		if other.WaitSeq < unclaimed.WaitSeq && isRunning(other, now) && mustNotOverlap(state, unclaimed, other) {
+			return other
+		}
+	}
+	return nil
 }
 
 func ordersCalls(state *journal.State) bool {

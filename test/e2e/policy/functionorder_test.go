@@ -219,6 +219,16 @@ func TestFunctionOrder_UnclaimedCallDelaysTheLaterOnesOnce(t *testing.T) {
 	})
 }
 
+func TestFunctionOrder_CallThatWaitsForItsTurnIsNotOvertaken(t *testing.T) {
+	withBackend(t, "", []string{findOf("1"), payOf("2"), findOf("3")}, func(_ testing.TB, _ *till, b functionRun) {
+		b.wantClaim(1, nil)
+		b.wantClaim(2, errcode.NotClaimant)
+		b.wantClaim(3, errcode.NotClaimant)
+		b.report(1, journal.OutcomeOK)
+		b.execute(2, 3)
+	})
+}
+
 func TestFunctionOrder_LostCallDoesNotStrandTheLaterOnes(t *testing.T) {
 	withBackend(t, "", []string{findOf("1"), payOf("2"), payOf("3")}, func(t testing.TB, _ *till, b functionRun) {
 		b.wantClaim(1, nil)
