@@ -33,6 +33,9 @@ type Result struct {
 	// EarlierAnswers lists the responses that would have been final if a steering message had not arrived, in order. Show
 	// them before Text: after "thanks" during a report, Text may be only "You are welcome."
 	EarlierAnswers []string
+	// InterimTexts lists what the model has written beside its calls so far, in order. A model may write its report beside
+	// a call that saves it, and then finish with only "Saved." It wrote these texts before it knew those calls' results.
+	InterimTexts []string
 	// Unread is the number of the Run's messages that its model has not read. They are the last ones of its input and its
 	// steering messages; see [Exchange]. The conversation's next Run reads them too. If the Run has finished and
 	// none follows it, offer the user to send them again.
@@ -69,6 +72,7 @@ type Result struct {
 func resultOf(run *runlog.Summary) (Result, error) {
 	result := Result{
 		Seq:            run.Seq,
+		InterimTexts:   append([]string(nil), run.InterimTexts...),
 		Unread:         run.UnreadCount(),
 		Warnings:       run.Warnings,
 		WarningDetails: run.WarningDetails,

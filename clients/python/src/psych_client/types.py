@@ -720,6 +720,7 @@ class Run(TypedDict):
     incomplete_text: NotRequired[str]
     typed_from: NotRequired[TypedFrom]
     relayed: NotRequired[bool]
+    interim_texts: NotRequired[list[str]]
     earlier_answers: NotRequired[list[RunEarlierAnswersItem]]
     messages: NotRequired[list[RunMessagesItem]]
     parent: NotRequired[Parent]
