@@ -13,6 +13,7 @@ import os
 import socket
 import subprocess
 import sys
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -352,6 +353,34 @@ async def orders_writes_and_overlaps_reads() -> None:
     assert steps == ["create", "pay", "read", "read"], steps
 
 
+def shares_reads_among_workers() -> None:
+    all_reads = threading.Barrier(3, timeout=60)
+
+    @tool(read_only=True)
+    def meet(number: int) -> int:
+        all_reads.wait()
+        return number
+
+    run = client.runs.start("agent", calls(*[("meet", {"number": one}) for one in range(3)]), tools=[meet])
+    with ThreadPoolExecutor(3) as workers:
+        texts = list(workers.map(lambda _: client.runs.get(run.id, tools=[meet]).result().text, range(3)))
+    assert [text.split() for text in texts] == [["0", "1", "2"]] * 3, texts
+
+
+def accepts_a_form_without_fields() -> None:
+    sent: list[Any] = []
+
+    def record(request: httpx.Request) -> httpx.Response:
+        sent.append(json.loads(request.content)["answer"])
+        return httpx.Response(200, json={})
+
+    api = psych_client.Client(URL, TOKEN, http=httpx.Client(transport=httpx.MockTransport(record))).api
+    for params in ({}, {"mode": "form"}, {"mode": "url"}):
+        wait = {"run_id": "run_1", "call_id": "c", "seq": 1, "input": {"requests": {"sure": {"params": params}}}}
+        psych_client.WaitEvent("wait", wait, "", api).answer({})
+    assert [answer["sure"].get("content") for answer in sent] == [{}, {}, None], sent
+
+
 async def finishes_a_write_whose_claim_is_in_flight() -> None:
     class Transport(httpx.AsyncHTTPTransport):
         async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
@@ -467,6 +496,8 @@ else:
         list(pool.map(asyncio.run, [renews_while_the_loop_is_blocked(), *cancelled]))
     asyncio.run(stops_a_read_whose_caller_is_cancelled())
     asyncio.run(orders_writes_and_overlaps_reads())
+    shares_reads_among_workers()
+    accepts_a_form_without_fields()
     asyncio.run(finishes_a_write_whose_claim_is_in_flight())
     reports_a_write_whose_loop_is_closed()
     notices_mistakes_in_a_result()

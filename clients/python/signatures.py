@@ -16,7 +16,7 @@ import json
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from decimal import Decimal
-from typing import TYPE_CHECKING, Annotated, Any, Literal, NewType, NotRequired, Required
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Never, NewType, NotRequired, ReadOnly, Required
 
 import annotated_types
 import jsonschema
@@ -361,6 +361,51 @@ def hides_an_init_var_with_a_default() -> None:
     assert ours(function, '{"value": {"number": 7, "trusted": true}}') is REJECTED
 
 
+def accepts_read_only_keys() -> None:
+    class Order(TypedDict):
+        number: ReadOnly[int]
+        note: ReadOnly[NotRequired[str]]
+        count: Annotated[NotRequired[ReadOnly[int]], Field(gt=0)]
+
+    function = Function(function_with(Order))
+    assert ours(function, '{"value": {"number": 7}}') == {"number": 7}
+    assert ours(function, '{"value": {"number": 7, "note": "a", "count": 1}}') == {"number": 7, "note": "a", "count": 1}
+    assert ours(function, '{"value": {"number": 7, "count": 0}}') is REJECTED
+    assert ours(function, '{"value": {"note": "a"}}') is REJECTED
+
+
+def accepts_extra_items() -> None:
+    class Days(TypedDict, extra_items=ReadOnly[datetime.date]):  # type: ignore[call-arg]
+        name: str
+
+    class Inherited(Days):
+        pass
+
+    class Closed(TypedDict, extra_items=Never):  # type: ignore[call-arg]
+        name: str
+
+    for hint in (Days, Inherited):
+        function = Function(function_with(hint))
+        assert ours(function, '{"value": {"name": "a", "due": "2030-01-02"}}') == {"name": "a", "due": datetime.date(2030, 1, 2)}
+        assert ours(function, '{"value": {"name": "a", "due": 7}}') is REJECTED
+    assert ours(Function(function_with(Closed)), '{"value": {"name": "a", "due": 7}}') is REJECTED
+
+
+def accepts_a_frozendict() -> None:
+    function = Function(function_with(frozendict[str, Color]))
+    value = ours(function, '{"value": {"car": "red"}}')
+    assert type(value) is frozendict and value["car"] is Color.RED
+    assert function.returned(value).text == '{"car": "red"}'
+
+
+def hides_a_sentinel() -> None:
+    omitted = sentinel("omitted")
+    function = Function(function_with(int | None | omitted, omitted))
+    assert [ours(function, one) for one in ("{}", '{"value": null}', '{"value": 7}')] == [omitted, None, 7]
+    assert ours(function, '{"value": "omitted"}') is REJECTED
+    assert Function(function_with(int | omitted, omitted)).definition["input_schema"]["properties"]["value"] == {"type": "integer"}
+
+
 def keeps_the_digits_of_numbers() -> None:
     digits = "12345678901234567890.123456789"
     assert ours(Function(function_with(Decimal)), f'{{"value": {digits}}}') == Decimal(digits)
@@ -459,6 +504,10 @@ for test in (
     passes_an_ellipsis_for_an_omitted_argument,
     accepts_defaults_that_are_named_like_markers,
     hides_an_init_var_with_a_default,
+    accepts_read_only_keys,
+    accepts_extra_items,
+    accepts_a_frozendict,
+    hides_a_sentinel,
     keeps_the_digits_of_numbers,
     refuses_what_it_would_ignore,
     converts_results,

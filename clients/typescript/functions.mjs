@@ -272,6 +272,35 @@ async function runsABlockingWriteOnce() {
   assert.deepEqual(executed, [`${id}/c0`]);
 }
 
+async function continuesPastAReadThatAnotherHolds() {
+  const mine = tool({ name: "look", description: "Looks.", inputSchema: { type: "object" }, readOnly: true, execute: release });
+  const run = await client.runs.start("agent", calls(["look", {}], ["look", { again: true }]), { tools: [mine] });
+  await client.runs.get(run.id).result();
+  const held = { path: { run: run.id }, body: { call_id: "c0", claimant: "another" } };
+  await client.request("post", "/v1/runs/{run}/claim", { ...held, body: { ...held.body, lease_seconds: 60 } });
+  async function release() {
+    await client.request("post", "/v1/runs/{run}/result", { ...held, body: { ...held.body, outcome: "ok", text: "theirs" } });
+    return "mine";
+  }
+  assert.equal((await run.result()).text, "theirs\nmine");
+}
+
+async function acceptsAFormWithoutFields() {
+  for (const [params, content] of [[{}, {}], [{ mode: "form" }, {}], [{ mode: "url" }, undefined]]) {
+    /** @type {any} */
+    let sent;
+    const waits = [{ call_id: "c", input: { requests: { sure: { params } } } }];
+    /** @type {typeof fetch} */
+    const record = async (_, request) => {
+      if (request?.body) sent = JSON.parse(String(request.body));
+      return Response.json({ run_id: "run_1", status: "suspended", seq: 1, waits });
+    };
+    const result = await new Client(PSYCH_URL, PSYCH_TOKEN, { fetch: record }).runs.get("run_1").result();
+    await result.waits[0].answer({});
+    assert.deepEqual(sent.answer.sure.content, content);
+  }
+}
+
 async function continuesAfterKill() {
   const write = await approved(await client.runs.start("agent", calls(["pay", { seconds: 600 }]), { tools: [pay] }));
   const read = (await client.runs.start("agent", calls(["look", {}]), { tools: [look] })).id;
@@ -292,6 +321,7 @@ if (killedRun) {
     usesAStandardSchema, changesNoValue, knowsItsUser, isSuspendedAfterAReadBesideAHeldWrite, signalsACancellation,
     omitsWhatHasOnlyGetters, finishesAWriteWhoseCallerAborts, reportsErrors, runsABlockingWriteOnce, continuesAfterKill,
     passesTheCallersSignalOnlyToARead, ordersWritesAndOverlapsReads, coversOnlyTheMessagesThatWereShown,
+    continuesPastAReadThatAnotherHolds, acceptsAFormWithoutFields,
   ]) {
     executed.length = 0;
     await scenario();

@@ -108,7 +108,10 @@ export class Executor {
         if (!isTaken(error)) throw error;
         if ((error as ConflictError).code === "not_claimant") { // that call or an earlier one is running
           queue.isOrdered = true;
-          return;
+          if (hasWrite) return;
+          // Another process may hold this read. The reads that directly follow may overlap with it, but a later write must wait.
+          const firstWrite = queue.pending.findIndex(({ tool }) => !tool.definition.read_only);
+          if (firstWrite >= 0) queue.pending.splice(firstWrite);
         }
       }
       queue.pending.shift();

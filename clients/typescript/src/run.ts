@@ -65,6 +65,8 @@ export interface Result {
   data: Schemas["Run"];
   /** The Run's messages that its model has not read. */
   unread: string[];
+  /** What the model wrote beside its calls, such as a report before a final "Saved." */
+  interimTexts: string[];
 }
 
 /**
@@ -80,6 +82,17 @@ export interface TextStream extends AsyncGenerator<string> {
 function needsDecision(run: Schemas["Run"]): boolean {
   const isIdle = run.status === "suspended" || (run.status === "running" && run.waits_for !== undefined);
   return isIdle && run.waits.length > 0;
+}
+
+/** An MCP elicitation request. */
+interface InputRequest {
+  params?: { mode?: string };
+}
+
+/** Returns the answer that accepts a request for input. A form needs content even if it has no fields, and a URL takes none. */
+function acceptance(request: InputRequest | undefined, content: object): object {
+  const takesNone = request?.params?.mode === "url" && Object.keys(content).length === 0;
+  return takesNone ? { action: "accept" } : { action: "accept", content };
 }
 
 /** A handle of a Run. */
@@ -195,7 +208,8 @@ export class Run {
     const files = (run.files ?? []).map((file) => this.#file(file));
     const waiting = blocker ?? run;
     const waits = waiting.waits.map((wait) => this.#wait(waiting.run_id, wait, wait.first_seq ?? waiting.seq));
-    return { status: run.status, text: run.text, output: run.output, files, waits, unread: unreadOf(run), data: run };
+    const interimTexts = run.interim_texts ?? [];
+    return { status: run.status, text: run.text, output: run.output, files, waits, unread: unreadOf(run), interimTexts, data: run };
   }
 
   async cancel(): Promise<void> {
@@ -260,9 +274,10 @@ export class Run {
       return !run.put_off;
     };
     const answer = (content: Record<string, unknown>) => {
-      const keys = Object.keys(data.input?.requests ?? {});
+      const requests = (data.input?.requests ?? {}) as Record<string, InputRequest | undefined>;
+      const keys = Object.keys(requests);
       const forms = Object.entries(keys.length === 1 ? { [keys[0]]: content } : content);
-      const accepted = forms.map(([key, form]) => [key, { action: "accept", content: Object.keys(form ?? {}).length > 0 ? form : undefined }]);
+      const accepted = forms.map(([key, form]) => [key, acceptance(requests[key], form ?? {})]);
       return decide("answer", { answer: Object.fromEntries(accepted) });
     };
     return {

@@ -11,6 +11,7 @@ import uuid
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Literal
 
 import httpx
@@ -150,13 +151,23 @@ def _claims(run: types.Run, functions: Functions) -> list[_Claim]:
 
 
 def _must_wait(error: ConflictError) -> bool:
-    """Reports whether a claim was rejected because that call or an earlier one is running. The later calls then wait too.
+    """Reports whether a claim was rejected because that call or an earlier one is running.
 
     It returns False if the Run no longer waits for the call, and raises any other error.
     """
     if error.code not in _TAKEN:
         raise error
     return error.code == "not_claimant"
+
+
+def _pass_over(pending: deque[_Claim]) -> None:
+    """Handles a first call that another process holds, or that must wait. It leaves only the calls that may overlap with that one.
+
+    Those are the reads that directly follow a read. A later write has to wait until the Run has been read again.
+    """
+    reads = list(takewhile(lambda claim: claim.function.read_only, pending))
+    pending.clear()
+    pending.extend(reads[1:])
 
 
 def _lease_of(response: httpx.Response) -> types.Lease:
@@ -173,20 +184,25 @@ class Executor:
 
     def execute(self, run: types.Run) -> bool:
         """Returns False if the Run waits for none of the functions. Otherwise the caller must read it again."""
-        claims = _claims(run, self._functions)
+        pending = deque(_claims(run, self._functions))
+        if not pending:
+            return False
         has_executed = False
-        for claim in claims:
+        while pending:
+            claim = pending[0]
             try:
                 lease = _lease_of(self._client._send("POST", _CLAIM, path=claim.path, body=claim.request))
             except ConflictError as error:
                 if _must_wait(error):
-                    break
-                continue
-            self._execute(claim, lease)
-            has_executed = True
-        if claims and not has_executed:
+                    _pass_over(pending)
+                    continue
+            else:
+                self._execute(claim, lease)
+                has_executed = True
+            pending.popleft()
+        if not has_executed:
             time.sleep(_POLL)
-        return bool(claims)
+        return True
 
     def _execute(self, claim: _Claim, lease: types.Lease) -> None:
         api = self._client.api
@@ -262,6 +278,9 @@ class AsyncExecutor:
                     break
                 if lease == "wait":
                     self._is_ordered = True
+                    if claim.function.read_only and all(other.function.read_only for other, _ in held):
+                        _pass_over(pending)
+                        continue
                     break
                 pending.popleft()
                 if lease != "skip":

@@ -76,6 +76,10 @@ _STRINGS: dict[Any, Shape] = {
 }
 _COLLECTIONS: dict[Any, type] = {list: list, set: set, frozenset: frozenset, tuple: tuple, abc.Sequence: list, abc.Iterable: list}
 
+_MAPPINGS: dict[Any, type] = {dict: dict, frozendict: frozendict, abc.Mapping: dict}
+# The qualifiers of a TypedDict's keys. They do not affect a value.
+_QUALIFIERS = (typing.Required, typing.NotRequired, typing.ReadOnly)
+
 _DECIMAL = r"^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]{1,3})?$"
 
 # Other frameworks use these classes to supply a parameter themselves. Here, the model would choose its value.
@@ -166,9 +170,19 @@ def _is_instance(value: Any, hint: Any) -> bool:
     return hint is not object and hint in type(value).__mro__
 
 
+def _split_qualifiers(hint: Any) -> tuple[Any, set[Any]]:
+    """Returns a hint without its qualifiers, and those. They may wrap each other and Annotated in any order."""
+    origin = typing.get_origin(hint)
+    if origin is not typing.Annotated and origin not in _QUALIFIERS:
+        return hint, set()
+    wrapped, *notes = typing.get_args(hint)
+    plain, qualifiers = _split_qualifiers(wrapped)
+    if origin is typing.Annotated:
+        return typing.Annotated[(plain, *notes)], qualifiers
+    return plain, qualifiers | {origin}
+
+
 def _notes_of(hint: Any) -> tuple[Any, ...]:
-    if typing.get_origin(hint) in (typing.Required, typing.NotRequired):
-        return _notes_of(typing.get_args(hint)[0])
     return typing.get_args(hint)[1:] if typing.get_origin(hint) is typing.Annotated else ()
 
 
@@ -253,12 +267,12 @@ class Builder:
             raise TypeError(_HIDDEN_CALL)
         if origin is typing.Annotated:
             return self._annotated(arguments[0], arguments[1:])
-        if origin in (typing.Required, typing.NotRequired):
-            return self.shape(arguments[0])
         if origin is typing.Literal:
             return _choice(arguments)
         if origin is typing.Union:
-            return _union(arguments, [self.shape(one) for one in arguments])
+            hints = tuple(one for one in arguments if not isinstance(one, sentinel))  # a sentinel stands for an omitted value
+            if hints:
+                return _union(hints, [self.shape(one) for one in hints]) if len(hints) > 1 else self.shape(hints[0])
         if origin in _SCALARS:
             return Shape({"type": _SCALARS[origin]}, lambda value: _expect(value, origin))
         if origin is decimal.Decimal:
@@ -271,8 +285,8 @@ class Builder:
             item = self.shape(arguments[0] if arguments else Any)
             collection = _COLLECTIONS[origin]
             return Shape({"type": "array", "items": item.schema}, lambda value: collection(map(item.convert, _expect(value, list))))
-        if origin in (dict, abc.Mapping):
-            return self._mapping(*(arguments or (str, Any)))
+        if origin in _MAPPINGS:
+            return self._mapping(_MAPPINGS[origin], *(arguments or (str, Any)))
         if isinstance(hint, typing.NewType):
             return self.shape(hint.__supertype__)
         if isinstance(hint, typing.TypeAliasType):
@@ -285,8 +299,8 @@ class Builder:
             return self._named(hint, lambda: self._class(hint))
         raise TypeError(f"{hint!r} has no JSON Schema; use a basic type, an enum, a dataclass, a TypedDict or a Pydantic model")
 
-    def object(self, members: Mapping[str, Member], build: Callable[..., Any]) -> Shape:
-        """Returns the shape of an object, whose converted members are passed to build by name."""
+    def object(self, members: Mapping[str, Member], build: Callable[..., Any], extra: Shape | None = None) -> Shape:
+        """Returns the shape of an object, whose converted members are passed to build by name. extra is that of any other member."""
         properties = {name: self._property(name, member) for name, member in members.items()}
         names = {one.key: name for name, one in properties.items()}
         if len(names) < len(properties):
@@ -295,20 +309,24 @@ class Builder:
 
         def convert(value: Any) -> Any:
             unknown = _expect(value, dict).keys() - names.keys()
+            if extra:
+                unknown &= properties.keys()  # a member that has an alias, which must not be set under its own name
             missing = required - value.keys()
             if unknown or missing:
                 raise Mismatch(f"unknown fields: {sorted(unknown)}; missing fields: {sorted(missing)}")
             given = {}
             for key, one in value.items():
+                shape = extra if extra and key not in names else properties[names[key]].shape
                 try:
-                    given[names[key]] = properties[names[key]].shape.convert(one)
+                    given[names.get(key, key)] = shape.convert(one)
                 except Mismatch as problem:
                     raise Mismatch(f"{key}: {problem}") from None
             defaults = {name: one.fill() for name, one in properties.items() if one.fill and name not in given}
             return build(**given, **defaults)
 
         schemas = {one.key: one.shape.schema for one in properties.values()}
-        return Shape({"type": "object", "properties": schemas, "required": required, "additionalProperties": False}, convert)
+        others = extra.schema if extra else False
+        return Shape({"type": "object", "properties": schemas, "required": required, "additionalProperties": others}, convert)
 
     def _property(self, name: str, member: Member) -> _Property:
         try:
@@ -330,8 +348,6 @@ class Builder:
         import pydantic  # the application has it, because it has made the Field
 
         hint = member.hint
-        if typing.get_origin(hint) in (typing.Required, typing.NotRequired):
-            hint = typing.get_args(hint)[0]
         for note in _notes_of(hint):
             _reject_foreign(note)
         namespace: dict[str, Any] = {"__annotations__": {"value": hint}, "__module__": __name__}
@@ -378,7 +394,7 @@ class Builder:
             return _describe(self._pydantic(typing.Annotated[(hint, *notes)]), *_texts_of(notes))
         return _describe(self.shape(hint), *_texts_of(notes))
 
-    def _mapping(self, key_hint: Any, value_hint: Any) -> Shape:
+    def _mapping(self, mapping: type, key_hint: Any, value_hint: Any) -> Shape:
         key = self.shape(key_hint)
         item = self.shape(value_hint)
         if key.schema.get("type", "string") != "string":
@@ -386,7 +402,7 @@ class Builder:
         names = {} if key_hint in (str, Any) else {"propertyNames": key.schema}
         return Shape(
             {"type": "object", "additionalProperties": item.schema} | names,
-            lambda value: {key.convert(name): item.convert(one) for name, one in _expect(value, dict).items()},
+            lambda value: mapping({key.convert(name): item.convert(one) for name, one in _expect(value, dict).items()}),
         )
 
     def _named(self, hint: Any, build: Callable[[], Shape]) -> Shape:
@@ -408,7 +424,8 @@ class Builder:
         docstring = inspect.cleandoc(hint.__doc__ or "")
         documented = _docstring.parse("" if _docstring.is_generated(docstring, hint) else docstring, hints)
         members = {name: member._replace(description=documented.parameters.get(name, "")) for name, member in members.items()}
-        return _describe(self.object(members, hint), documented.description)
+        extra = _extra_items_of(hint)
+        return _describe(self.object(members, hint, None if extra is typing.Never else self.shape(extra)), documented.description)
 
     def _pydantic(self, hint: Any) -> Shape:
         try:
@@ -457,7 +474,19 @@ def _keys_of(typed_dict: Any, hints: dict[str, Any]) -> dict[str, Member]:
     """Returns the members of a TypedDict. Its own __required_keys__ misses Required and NotRequired in a quoted hint."""
     members = {}
     for name, hint in hints.items():
-        origin = typing.get_origin(hint.__origin__ if typing.get_origin(hint) is typing.Annotated else hint)
-        required = origin is typing.Required or (name in typed_dict.__required_keys__ and origin is not typing.NotRequired)
-        members[name] = Member(hint, required)
+        plain, qualifiers = _split_qualifiers(hint)
+        required = typing.Required in qualifiers or (name in typed_dict.__required_keys__ and typing.NotRequired not in qualifiers)
+        members[name] = Member(plain, required)
     return members
+
+
+def _extra_items_of(hint: Any) -> Any:
+    """Returns the type that a TypedDict or one of its bases declares for its other keys, or Never if it accepts none."""
+    if getattr(hint, "__closed__", None):
+        return typing.Never
+    declared = getattr(hint, "__extra_items__", typing.NoExtraItems)
+    if declared is typing.NoExtraItems:
+        inherited = map(_extra_items_of, getattr(hint, "__orig_bases__", ()))
+        return next((one for one in inherited if one is not typing.Never), typing.Never)
+    holder = type("Extra", (), {"__annotations__": {"value": declared}, "__module__": hint.__module__})  # it may be quoted
+    return _split_qualifiers(typing.get_type_hints(holder, include_extras=True)["value"])[0]

@@ -246,3 +246,10 @@ class RunText:
         if kind == "model_call_finished":
             self._recorded = whole
         return whole
+
+
+def acceptance(request: Mapping[str, Any], content: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Returns the answer that accepts a request for input. A form needs content even if it has no fields, and a URL takes none."""
+    if not content and request.get("params", {}).get("mode") == "url":
+        return {"action": "accept"}
+    return {"action": "accept", "content": content or {}}
