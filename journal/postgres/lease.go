@@ -92,6 +92,9 @@ func (s *Store) Owned(ctx context.Context, owner string) ([]journal.Orphan, erro
 
 // Living implements [journal.Store].
 func (s *Store) Living(ctx context.Context, owner string) (living bool, err error) {
+	if storeext.RevealIfAsked(ctx, s) {
+		return false, nil
+	}
 	return sqljournal.SelectValue[bool](ctx, sqljournal.DBOf(s.features),
 		`SELECT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owner = $1 AND until > clock_timestamp())`, owner)
 }

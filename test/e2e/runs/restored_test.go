@@ -68,6 +68,38 @@ func TestRestored_GoProgramExecutesNothingUntilTheWorkIsAccepted(t *testing.T) {
 	}
 }
 
+// opaqueStore hides every optional method of a store, and has no Unwrap.
+type opaqueStore struct{ journal.Store }
+
+func TestRestored_WrapperWithoutUnwrapKeepsTheGuard(t *testing.T) {
+	t.Parallel()
+	server := newNotebook(t)
+	version := server.agent(t, "")
+	var pending string
+	_, store := twinRuntime(t, markedTwin(t, storeext.MarkedAsBackup, func(original *psych.Runtime) {
+		var err error
+		pending, err = original.Admit(t.Context(), harness.Acme, version, harness.Steps(note("add", "a", 0)))
+		check(t, err)
+	}))
+	wrapped := opaqueStore{opaqueStore{store}}
+	runtime := newDurableRuntime(t, wrapped, psych.UseModel(harness.ScriptFollower{}), func(o *psych.Options) { o.Approvals = harness.NoApprovals })
+
+	_, err := runtime.Resume(t.Context(), pending)
+	if err == nil || !strings.Contains(err.Error(), "runtime restored") {
+		t.Fatalf("Resume returned %v", err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // ends a Serve that wrongly starts
+	defer cancel()
+	if err := runtime.Serve(ctx); err == nil || !strings.Contains(err.Error(), "runtime restored") {
+		t.Fatalf("Serve returned %v", err)
+	}
+
+	check(t, restore.Open(store).Accept(t.Context()))
+	if result := resumeAndWait(t, runtime, pending); result.State != journal.StateCompleted || server.text("") != "a" {
+		t.Errorf("the Run is %s, and the text is %q", result.State, server.text(""))
+	}
+}
+
 func TestRestored_LaterWorkOfAnIdleBackupIsItsOwn(t *testing.T) {
 	t.Parallel()
 	version := newNotebook(t).agent(t, "")
