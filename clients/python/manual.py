@@ -39,6 +39,8 @@ async def find(user, order):
 
 async def pay_back(user, order, cents, key):
     refunds.append((user, order, cents))
+    if order == 13:
+        raise TimeoutError("the bank has paid, but did not respond")
     return "refunded"
 '''
 
@@ -147,14 +149,23 @@ def refund_turns(order: int, cents: int) -> list[dict[str, Any]]:
     ]
 
 
+def backend_config(url: str) -> dict[str, Any]:
+    """Returns the rule that the backend's page shows, and a webhook for the backend at url."""
+    page = Path(os.environ["DOCS"], "../examples/fastapi/README.md").read_text(encoding="utf-8")
+    [(name, tool, when, then)] = re.findall(r'- \{name: (\S+), tools: \[(\w+)\], when: "(.+)", then: (\w+)\}', page)
+    return {
+        "rules": [{"name": name, "tools": [tool], "when": when, "then": then}],
+        "tenants": {"test": {"webhooks": {"backend": {"url": url + "/webhook", "credential": "signing"}}}},
+    }
+
+
 def serves_the_backend() -> None:
-    """The browser leaves immediately. The backend approves the first refund, and an approver the second."""
+    """The browser leaves immediately. The rule allows the first refund, and an approver approves the second."""
     Path("backend.py").write_text(example("../examples/fastapi/README.md", "FastAPI"))
     turns = [*refund_turns(7, 500), *refund_turns(8, 90000), {"expect": "ann", "text": "Done."}]
     listener = socket.create_server(("127.0.0.1", 0))
     url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-    config = {"tenants": {"test": {"webhooks": {"backend": {"url": url + "/webhook", "credential": "signing"}}}}}
-    with serve(SPEC, turns, config=config, secrets={"signing": SECRET}) as client:
+    with serve(SPEC, turns, config=backend_config(url), secrets={"signing": SECRET}) as client:
         os.environ |= {"PSYCH_URL": client.url, "PSYCH_TOKEN": client.token, "WEBHOOK_SECRET": SECRET}
         backend = importlib.import_module("backend")
         refunds = backend.shop.refunds
@@ -180,17 +191,22 @@ def serves_the_backend() -> None:
             until(lambda: run.read()["status"] == "completed")
         assert refunds[2:] == [("bob", 9, 500)], refunds
 
-    # The browser stays. The stream and the webhook both approve a small refund, and neither approves a large one.
-    for cents, end in ((500, "Refunded."), (90000, "[This needs approval.]")):
+    # The browser stays. A small refund is made. A large one waits, and so does the repeat of a small one that has timed out.
+    timing_out = refund_turns(13, 500)[0]
+    for script, end, made in (
+        (refund_turns(10, 500), "Refunded.", [("ann", 10, 500)]),
+        (refund_turns(10, 90000), "[This needs approval.]", []),
+        ([timing_out, {"tool_calls": timing_out["tool_calls"]}], "[This needs approval.]", [("ann", 13, 500)]),
+    ):
+        refunds.clear()
         listener = socket.create_server(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-        config = {"tenants": {"test": {"webhooks": {"backend": {"url": url + "/webhook", "credential": "signing"}}}}}
-        with serve(SPEC, [*refund_turns(10, cents), {"text": "Refunded."}], config=config, secrets={"signing": SECRET}) as client:
+        with serve(SPEC, [*script, {"text": "Refunded."}], config=backend_config(url), secrets={"signing": SECRET}) as client:
             os.environ |= {"PSYCH_URL": client.url, "PSYCH_TOKEN": client.token}
             with serving(importlib.reload(backend).app, listener):
                 text = httpx.post(url + "/chat", params={"text": "Refund it"}, trust_env=False, timeout=60).text
         assert text == "Let me see.\n\n" + end, text
-        assert refunds[3:] == [("ann", 10, 500)], refunds
+        assert refunds == made, refunds
 
     # The scripted model fails this Run before any text.
     with serve(SPEC, [{"expect": "something else", "text": "Done."}]) as client:
