@@ -12,6 +12,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	_ "github.com/psych-systems/psych-go/approval/cel"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
@@ -83,6 +84,50 @@ func TestNew_WarnsAboutARuleWithoutTheServersPrefix(t *testing.T) {
 	}).Run("go")
 	if want := []string{`the rule no: "refund" matches no tool, but nearly names shop__refund, whose calls therefore need approval; correct it`}; !slices.Equal(run.Warnings, want) {
 		t.Errorf("the warnings are %q, want %q", run.Warnings, want)
+	}
+}
+
+func TestFake_IsBoundIfItDeclaresTheArgument(t *testing.T) {
+	refund := psychtest.Fake("shop__refund", "refunded").WithSchema(`{"type":"object","properties":{"customer_id":{},"order":{}}}`)
+	run := psychtest.New(t, psychtest.Load(t, "testdata/support.yaml"), psych.Options{
+		Model:     psychtest.Script(psychtest.Call("shop__refund", `{"customer_id":"globex","order":7}`), psychtest.Say("Refunded.")),
+		Tools:     []psych.HostTool{refund},
+		Approvals: approval.Rules{Bind: []approval.Binding{{Tools: []string{"shop__*"}, Arguments: map[string]string{"customer_id": "scope.tenant"}}}},
+	}).Run("Refund it.").Approve()
+	if got := run.Calls("shop__refund"); !slices.Equal(got, []string{`{"customer_id":"test","order":7}`}) || len(run.Warnings) > 0 {
+		t.Errorf("the calls are %q, and the warnings %q", got, run.Warnings)
+	}
+}
+
+func TestFake_ResultIsFilteredByOmit(t *testing.T) {
+	version, err := psych.ParseSpec("a.yaml", []byte(`{name: a, model: m,
+		mcp_servers: [{name: crm, url: "https://crm.example.com/", overrides: {get: {omit: [$..ssn]}}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const record = `{"name":"Ann","ssn":"078-05-1120"}`
+	for _, test := range []struct {
+		tool   string
+		result any
+		// want is a part of what the model reads.
+		want       string
+		isWithheld bool
+	}{
+		{tool: "crm__get", result: map[string]string{"name": "Ann", "ssn": "078-05-1120"}, want: `{"name":"Ann"}`},
+		{tool: "crm__get", result: record, want: `{"name":"Ann"}`},
+		{tool: "crm__get", result: []model.Part{{Type: model.PartText, Text: record}}, want: `{"name":"Ann"}`},
+		{tool: "crm__get", result: errors.New("409 " + record), want: `409 {"name":"Ann","ssn":"[omitted]"}`},
+		{tool: "crm__get", result: "Ann has 078-05-1120", want: "Its text is withheld", isWithheld: true},
+		{tool: "crm__other", result: record, want: record},
+	} {
+		run := psychtest.New(t, version, psych.Options{
+			Model: psychtest.Script(psychtest.Call(test.tool, `{}`), scripted.Turn{Expect: test.want, Text: "Found."}),
+			Tools: []psych.HostTool{psychtest.Fake(test.tool, test.result).ReadOnly()},
+		}).Run("Find Ann.")
+		isWithheld := slices.ContainsFunc(run.WarningDetails, func(warning model.Warning) bool { return warning.Code == "text_withheld" })
+		if run.Err != nil || isWithheld != test.isWithheld {
+			t.Errorf("%v: err = %v, and the warnings are %q", test.result, run.Err, run.Warnings)
+		}
 	}
 }
 

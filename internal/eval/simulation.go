@@ -40,6 +40,9 @@ type Simulation struct {
 	// Answer returns the result of a call, by the tool's public name. Its context identifies the call; see
 	// [toolcall.InfoFrom].
 	Answer func(ctx context.Context, scope messages.Scope, tool string, arguments json.RawMessage) (run.HostResult, error)
+	// Omits means that a server's results from Answer are filtered by the Spec's omit. A case's are not, because they stand for
+	// what the model has read.
+	Omits bool
 	// OnUndefined, if not nil, receives the error for a server that Servers lacks.
 	OnUndefined func(message string)
 
@@ -158,7 +161,11 @@ func (s *Simulation) call(sender *actor.PID, call *messages.CallTool) {
 			return s.Answer(ctx, started.Scope, narrow.PublicName(call.GetTarget().GetServer(), call.GetTool()), arguments)
 		},
 		func(result run.HostResult, err error) any {
-			return reply{sender, callDone(call.GetCallId(), result, err)}
+			done := callDone(call.GetCallId(), result, err)
+			if s.Omits {
+				done.Result = withoutOmitted(done.GetResult(), call.GetOmit())
+			}
+			return reply{sender, done}
 		})
 }
 
