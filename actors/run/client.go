@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/ondemand"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -55,11 +56,15 @@ func (c *Client) check(route offer.Route) error {
 	return c.Check.CheckArguments(route.Tool.ShownSchema(), route.Arguments)
 }
 
-// addsArgument reports whether the call has an argument that its tool does not declare.
-func (c *Client) addsArgument(offered *offer.Offer, tenant offer.TenantPlane) bool {
+// dependsOnSchema reports whether a condition may need the tool's schema to decide the call. It does if the call has an
+// argument that its tool does not declare, or omits one whose default a rule reads.
+func (c *Client) dependsOnSchema(offered *offer.Offer, tenant offer.TenantPlane, rules gate.Rules) bool {
 	route, err := offered.Route(c.Tool, c.Arguments, tenant)
 	if err != nil {
 		return false
+	}
+	if rules.ReadsDefault(gateTool(route.Tool), route.Tool.InputSchema, route.Arguments) {
+		return true
 	}
 	declared := schemacheck.DeclaredNames(route.Tool.InputSchema)
 	if declared == nil {

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
@@ -33,6 +34,16 @@ func (t *turnRunner) withheldTools() (warnings []model.Warning) {
 		}
 	}
 	return warnings
+}
+
+// missingProtections returns a warning for each protection, such as bind, under which the Run started and which this process
+// lacks. The Run continues, because the operator may have removed it on purpose.
+func (m *machine) missingProtections() []model.Warning {
+	protections := gate.ProtectionsIn(m.log.Started.Requires)
+	if len(protections) == 0 {
+		return nil
+	}
+	return protections.MissingFrom(m.rules.gate(), m.rules.hasPolicy).Warnings()
 }
 
 // withValidationWarning adds a warning to the outcome of a call that was sent although its schema could not check all of its

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 // accessScripts check who may do what, or that a secret stays hidden, so the gate runs them.
-var accessScripts = []string{"admin_tenants", "byother", "check_redacted", "check_roles", "secrets", "token"}
+var accessScripts = []string{"admin_tenants", "byother", "check_redacted", "check_roles", "secrets", "settings", "token"}
 
 // TestScripts runs each script in testdata against its own servers.
 func TestScripts(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/membudget"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -33,6 +34,8 @@ type inheritance struct {
 	relayed bool
 	// unknownCalls holds the unknown writes of the retried Run, which the retry's result lists too.
 	unknownCalls []journal.UnknownCall
+	// protections holds those under which the followed or retried Run started.
+	protections gate.Protections
 }
 
 // inherit sets c.inherited to the history, labels and time zone that the new Run starts with. They come from the Run
@@ -142,6 +145,7 @@ func (a *Admitter) inheritConversation(ctx context.Context, c *Checked) (err err
 	if err := runstore.CheckRoot(c.Follows, state.Started, "follow up on"); err != nil {
 		return err
 	}
+	c.inherited.protections = gate.ProtectionsIn(state.Started.Requires)
 	c.inherited.history = runstore.History(state.State)
 	c.inherited.timeZone = messagecontext.LatestZone(state.State)
 	c.inherited.thread = runlog.ThreadOf(state.Started).Name

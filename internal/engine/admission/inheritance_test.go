@@ -123,7 +123,8 @@ var inheritanceTable = []inheritanceRow{
 	// The policy and the release at the time of admission.
 	// After a Run with an older Guard, the writes in the history are read from the conversation's Runs again.
 	{"Guard", "History", "History", "Guard", nothing, small, 2},
-	{"Requires", nothing, nothing, "Requires", nothing, small, "rules"},
+	// A follow-up or a retry warns of the protections that its process lacks.
+	{"Requires", "WarningDetails", "WarningDetails", "Requires", nothing, small, "conditions bind"},
 	{"Webhooks", nothing, nothing, nothing, nothing, small, "alerts"},
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/membudget"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
@@ -146,6 +147,7 @@ func (a *Admitter) inheritanceOfRetry(ctx context.Context, retried *runstore.Fol
 		agentClient:  state.Started.AgentClient,
 		memoryOff:    state.Started.Memory == journal.MemoryOff,
 		relayed:      trust.Relayed(state.Started),
+		protections:  gate.ProtectionsIn(state.Started.Requires),
 	}
 	thread := runlog.ThreadOf(state.Started)
 	inherited.thread = thread.Name
