@@ -109,4 +109,4 @@ func describeAddress(address netip.Addr) string {
 	return "a special-purpose address"
 }
 
-const allowAddressAdvice = "; to allow it, add it to egress.allow_cidrs (in Go, Options.Egress.AllowCIDRs)"
+const allowAddressAdvice = "; to allow it, add it to egress.allow_cidrs"

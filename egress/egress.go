@@ -57,6 +57,9 @@ type Options struct {
 	// Around, if not nil, wraps the transport of all but model clients. It sees only allowed
 	// requests, and its responses are subject to the size limit.
 	Around func(http.RoundTripper) http.RoundTripper
+	// FromFile means that the policies come from a configuration file. An error then names only that file's settings,
+	// and not the fields of Go.
+	FromFile bool
 }
 
 // Egress creates HTTP clients that enforce a policy. It is safe for concurrent use.
@@ -93,7 +96,7 @@ type routes struct {
 func New(options Options) (*Egress, error) {
 	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	options.MaxResponseBytes = cmp.Or(options.MaxResponseBytes, DefaultCeiling)
-	process, err := newRules("egress", options.Policy)
+	process, err := newRules("egress", options.Policy, options.FromFile)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +159,7 @@ func (e *Egress) SetTenants(tenants map[string]Policy) error {
 // SetPolicies is like SetTenants, but also replaces the process-wide policy. A model
 // client keeps the DenyHosts that it was created with.
 func (e *Egress) SetPolicies(process Policy, tenants map[string]Policy) error {
-	policy, err := newRules("egress", process)
+	policy, err := newRules("egress", process, e.options.FromFile)
 	if err != nil {
 		return err
 	}

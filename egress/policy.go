@@ -33,11 +33,13 @@ type rules struct {
 	addresses *addressRules
 	allowHTTP bool
 	hosts     hostRules
+	// fromFile is [Options.FromFile].
+	fromFile bool
 }
 
 // newRules validates and parses a policy. setting is the policy's path in the configuration, such as "egress", for
 // error messages.
-func newRules(setting string, policy Policy) (*rules, error) {
+func newRules(setting string, policy Policy, fromFile bool) (*rules, error) {
 	addresses, err := newAddressRules(setting, policy.AllowCIDRs)
 	if err != nil {
 		return nil, err
@@ -46,7 +48,15 @@ func newRules(setting string, policy Policy) (*rules, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &rules{addresses: addresses, allowHTTP: policy.AllowHTTP, hosts: hosts}, nil
+	return &rules{addresses: addresses, allowHTTP: policy.AllowHTTP, hosts: hosts, fromFile: fromFile}, nil
+}
+
+// inGo returns the part of an error message that names the fields of a setting, or "" if the user has set no field.
+func (r *rules) inGo(fields string) string {
+	if r.fromFile {
+		return ""
+	}
+	return " (in Go, " + fields + ")"
 }
 
 // narrow returns r restricted by a tenant's policy.
@@ -99,15 +109,15 @@ func readPatterns(setting string, texts []string) ([]host, error) {
 func (r *rules) checkOrigin(destination origin) error {
 	switch {
 	case r.hosts.denied.matches(destination.host):
-		return deniedHost(destination.host, nil, "the host %s is blocked by egress.deny_hosts (process or tenant), which in Go is Egress.DenyHosts", destination.host)
+		return deniedHost(destination.host, nil, "the host %s is blocked by egress.deny_hosts (process or tenant)%s", destination.host, r.inGo("Egress.DenyHosts"))
 	case r.hosts.allowed != nil && !r.hosts.allowed.matches(destination.host):
-		return deniedHost(destination.host, nil, "the host %s is not listed in egress.allow_hosts (process or tenant), which in Go is Egress.AllowHosts", destination.host)
+		return deniedHost(destination.host, nil, "the host %s is not listed in egress.allow_hosts (process or tenant)%s", destination.host, r.inGo("Egress.AllowHosts"))
 	case destination.scheme == "http" && !r.allowHTTP:
 		if networks := r.blockedLocalNetworks(destination.host); networks != "" {
-			return deniedHost(destination.host, nil, "%s uses plain http and a local address, which in Go need Options.Egress.AllowHTTP and AllowCIDRs; "+
-				"to allow both, set egress: {allow_http: true, allow_cidrs: [%s]}", destination, networks)
+			return deniedHost(destination.host, nil, "%s uses plain http and a local address; to allow both, set egress: {allow_http: true, allow_cidrs: [%s]}%s",
+				destination, networks, r.inGo("Options.Egress.AllowHTTP and AllowCIDRs"))
 		}
-		return deniedHost(destination.host, nil, "%s uses plain http; use https or set egress.allow_http (in Go, Options.Egress.AllowHTTP)", destination)
+		return deniedHost(destination.host, nil, "%s uses plain http; use https or set egress.allow_http%s", destination, r.inGo("Options.Egress.AllowHTTP"))
 	}
 	if !destination.host.Addr.IsValid() {
 		return nil
@@ -141,7 +151,10 @@ func (r *rules) blockReason(address netip.Addr) string {
 	if r.hosts.denied.matches(hostname.FromAddr(address)) {
 		return deniedAddress
 	}
-	return r.addresses.blockReason(address)
+	if reason := r.addresses.blockReason(address); reason != "" {
+		return reason + r.inGo("Options.Egress.AllowCIDRs")
+	}
+	return ""
 }
 
 // deniedAddress is the blockReason for an address in DenyHosts.

@@ -19,7 +19,7 @@ func TestPolicy_RejectsInvalidURLsAndSchemes(t *testing.T) {
 	out := open(t, egress.Options{})
 	for raw, message := range map[string]string{
 		"http://example.com/":                    "http://example.com uses plain http; use https or set egress.allow_http (in Go, Options.Egress.AllowHTTP)",
-		"http://127.0.0.3/":                      "in Go need Options.Egress.AllowHTTP and AllowCIDRs",
+		"http://127.0.0.3/":                      "(in Go, Options.Egress.AllowHTTP and AllowCIDRs)",
 		"HTTP://Example.COM:8080/x":              "http://example.com:8080 uses plain http",
 		"http://[fd00::1]:80/":                   "http://[fd00::1] uses plain http",
 		"http://localhost:7070/":                 `set egress: {allow_http: true, allow_cidrs: ["127.0.0.1/32", "::1/128"]}`,

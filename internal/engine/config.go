@@ -83,6 +83,8 @@ type Config struct {
 	OnlyInspects bool
 	// AtTerminal is as in run.Deps.
 	AtTerminal bool
+	// FromFile is as in egress.Options.
+	FromFile bool
 
 	Hooks testhook.Settings
 }

@@ -99,6 +99,7 @@ func (e *Engine) configure() (err error) {
 		Logger:           e.Logger,
 		Around:           e.config.Faults.Transport,
 		Dial:             e.hooks.Dial,
+		FromFile:         e.config.FromFile,
 	})
 	return err
 }

@@ -62,9 +62,10 @@ func (d *Deployment) serviceTransport(useProxy bool) (http.RoundTripper, error) 
 func (d *Deployment) proxyTransport() (http.RoundTripper, error) {
 	everywhere := []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
 	clients, err := egress.New(egress.Options{
-		Policy:  egress.Policy{AllowCIDRs: everywhere, AllowHTTP: true},
-		Proxy:   d.Config.Egress.ProxySettings(),
-		RootCAs: d.roots,
+		FromFile: true,
+		Policy:   egress.Policy{AllowCIDRs: everywhere, AllowHTTP: true},
+		Proxy:    d.Config.Egress.ProxySettings(),
+		RootCAs:  d.roots,
 	})
 	if err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ func checkPolicy(version spec.Version, d *deployment.Deployment) (findings, erro
 	if err != nil {
 		return found, err
 	}
-	out, err := egress.New(egress.Options{Policy: options.Egress, Tenants: policies})
+	out, err := egress.New(egress.Options{Policy: options.Egress, Tenants: policies, FromFile: true})
 	if err != nil {
 		return found, err
 	}
