@@ -70,6 +70,7 @@ func TestFlow_WorksAcrossProcesses(t *testing.T) {
 func TestBegin_RequiresOpenFlow(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		redirect, _ := newRedirects(memory.New())
+		const needsLogin = "requires user authorization"
 		refused := func(name string, about grant.Authorization, says string) {
 			t.Helper()
 			if _, err := redirect.Begin(t.Context(), about); failure.KindOf(err) != failure.KindAuthorizationRequired || !strings.Contains(err.Error(), says) {
@@ -81,21 +82,21 @@ func TestBegin_RequiresOpenFlow(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		refused("no open flow", about, "acme/ann")
+		refused("no open flow", about, needsLogin)
 		open()
-		refused("a colleague", grant.Authorization{Scope: messages.Scope{Tenant: "acme", Principal: "bob"}, URL: server}, "acme/bob")
-		refused("another server", grant.Authorization{Scope: ann, URL: server + "/other"}, "acme/ann")
+		refused("a colleague", grant.Authorization{Scope: messages.Scope{Tenant: "acme", Principal: "bob"}, URL: server}, needsLogin)
+		refused("another server", grant.Authorization{Scope: ann, URL: server + "/other"}, needsLogin)
 		refused("another address", grant.Authorization{Scope: ann, URL: server, RedirectURIs: []string{"http://127.0.0.1/callback"}}, "redirect_uris")
 		flow, err := redirect.Begin(t.Context(), about)
 		if err != nil {
 			t.Fatal(err)
 		}
-		refused("a second time", about, "acme/ann")
+		refused("a second time", about, needsLogin)
 		open()
 		if _, err := flow.Callback(t.Context()); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Callback of the replaced flow: %v", err)
 		}
 		time.Sleep(11 * time.Minute)
-		refused("expired flow", about, "acme/ann")
+		refused("expired flow", about, needsLogin)
 	})
 }

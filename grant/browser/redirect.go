@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
 	"slices"
 	"time"
@@ -37,7 +36,7 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 	err := r.update(ctx, f.key, "", func(found *record) error {
 		f.redirectURI = cmp.Or(found.RedirectURI, r.Back)
 		if len(about.RedirectURIs) > 0 && !slices.Contains(about.RedirectURIs, f.redirectURI) {
-			what := fmt.Sprintf("server %q requires user authorization", about.Server)
+			what := oauthgrant.LoginRequired(about.Server)
 			return modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris do not include "+f.redirectURI, oauthgrant.ErrNotStarted)
 		}
 		if found.Proof == "" || found.Taken {
@@ -48,8 +47,7 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 		return nil
 	})
 	if errors.Is(err, errFlowGone) {
-		return nil, failure.New(failure.KindAuthorizationRequired,
-			fmt.Sprintf("server %q requires user authorization: %s can authorize it in the console", about.Server, about.Scope), oauthgrant.ErrNotStarted)
+		return nil, failure.New(failure.KindAuthorizationRequired, oauthgrant.LoginRequired(about.Server), oauthgrant.ErrNotStarted)
 	}
 	return f, err
 }

@@ -122,10 +122,11 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 		blocks = append(blocks, transcript.Lines(record))
 	}
 	blocks = append(blocks, transcript.SeriesInForce(p.seriesInForce(ctx, store, id)))
+	var waits []journal.Suspended
 	// A held call can be approved while the turn's other calls are still running, so a running Run may have a briefing too.
 	if !standing.Status.Ended() {
 		briefing, run := readBriefing(ctx, store, id)
-		waits := run.Waits()
+		waits = run.Waits()
 		blocks = append(blocks, transcript.EarlierWrites(briefing))
 		// An approver sees the end of the output, and other calls could fill the screen. So move the waiting calls there.
 		for _, wait := range waits {
@@ -140,11 +141,20 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 		blocks = append(blocks, transcript.Cautions(briefing, waits...))
 	}
 	p.printBlocks(blocks)
-	if standing.Status == journal.StatusSuspended {
+	if standing.Status != journal.StatusSuspended {
+		return nil
+	}
+	if slices.ContainsFunc(waits, isLogin) {
+		fmt.Fprintln(p.out, transcript.NextStep("the user can "+loginAdvice(id, p.config)))
+	}
+	takesDecision := func(wait journal.Suspended) bool { return !isLogin(wait) || wait.Deniable }
+	if len(waits) == 0 || slices.ContainsFunc(waits, takesDecision) { // the waits are unknown if the records are corrupt
 		fmt.Fprintln(p.out, transcript.DecisionHint(seen))
 	}
 	return nil
 }
+
+func isLogin(wait journal.Suspended) bool { return wait.Reason == journal.ReasonAuthorization }
 
 func (p *program) printBlocks(blocks [][]string) {
 	for _, line := range slices.Concat(blocks...) {

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -31,6 +32,9 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 	}
 	if wait.Deniable {
 		return s.labelled(s.paint.warning, "waits", visible.Line(fmt.Sprintf("for the user to connect %s (call %s)", path.Join(wait.Origin.Agent, wait.Server), wait.CallID)))
+	}
+	if wait.Reason == journal.ReasonAuthorization {
+		return s.login(wait)
 	}
 	if wait.ForClient() {
 		head = fmt.Sprintf("for the client's result of %s (call %s)", wait.Name, wait.CallID)
@@ -73,6 +77,35 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 		lines = append(lines, s.conversationLabel(label)...)
 	}
 	return slices.Concat(lines, s.seriesOffer(wait.Series), s.inputRequests(wait))
+}
+
+// login formats a wait for the user's login. Its reason follows only if there is more to know, as when a token has expired.
+func (s *Transcript) login(wait journal.Suspended) []string {
+	text := "for the user to log in to the server " + path.Join(wait.Origin.Agent, wait.Server)
+	if wait.Name != "" {
+		text += fmt.Sprintf(" (call %s of %s)", wait.CallID, wait.Name)
+	}
+	if s.Whole && !wait.ExpiresAt.IsZero() {
+		text += ", until " + wait.ExpiresAt.Local().Format(time.DateTime)
+	}
+	lines := s.labelled(s.paint.warning, "waits", visible.Line(text))
+	if reason := LoginReason(wait); reason != "" {
+		lines = append(lines, s.indented(escaped(reason))...)
+	}
+	return lines
+}
+
+// LoginReason returns why a Run waits for a login, or "" if the user has simply not logged in yet.
+func LoginReason(wait journal.Suspended) string {
+	if wait.Because == oauthgrant.LoginRequired(wait.Server) {
+		return ""
+	}
+	return wait.Because
+}
+
+// NextStep returns a line that advises the user how to continue a suspended Run.
+func (s *Transcript) NextStep(advice string) string {
+	return s.label(s.paint.dim, "next") + visible.Line(advice)
 }
 
 // classPrefix returns the class of a waiting call, as in "write, ". A program or a sub-agent is classed as read-only

@@ -1,9 +1,11 @@
 package terminal
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -30,6 +32,19 @@ func TestSuspension_DoesNotCallProgramsAndAgentsReadOnly(t *testing.T) {
 		test.wait.Class = "read-only"
 		if got := test.transcript.suspension(test.wait)[0]; !strings.Contains(got, test.want) {
 			t.Errorf("got %q, want %q", got, test.want)
+		}
+	}
+}
+
+func TestSuspension_DescribesALoginInOneSentence(t *testing.T) {
+	const expired = `the token for server "shop" has expired`
+	for because, want := range map[string][]string{
+		oauthgrant.LoginRequired("shop"): {"waits    for the user to log in to the server shop"},
+		expired:                          {"waits    for the user to log in to the server shop", "         " + expired},
+	} {
+		wait := journal.Suspended{Reason: journal.ReasonAuthorization, Server: "shop", Because: because}
+		if got := NewTranscript(false, 200).suspension(wait); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -39,8 +39,7 @@ func (k *Keeper) obtain(ctx context.Context, wanted []string, refusal Refusal, a
 			return Token{}, err
 		}
 		if !allowConsent {
-			return Token{}, failure.New(failure.KindAuthorizationRequired,
-				fmt.Sprintf("server %q requires user authorization", k.Server), nil)
+			return Token{}, failure.New(failure.KindAuthorizationRequired, LoginRequired(k.Server), nil)
 		}
 	}
 	if k.current.Load() == nil {

@@ -3,6 +3,7 @@ package oauthgrant
 import (
 	"context"
 	"errors"
+	"fmt"
 )
 
 // This file holds the signals by which a login in a web application tells the actors that no request should wait
@@ -13,6 +14,12 @@ import (
 
 // ErrNotStarted is the cause of a consent that failed without any prompt, because the user has not started a login.
 var ErrNotStarted = errors.New("the user has not started a login")
+
+// LoginRequired returns the error message for a server to which the user has yet to log in. A wait stores it as its
+// reason, and the user may read that anywhere, so it gives no next step.
+func LoginRequired(server string) string {
+	return fmt.Sprintf("server %q requires user authorization", server)
+}
 
 type detachKey struct{}
 

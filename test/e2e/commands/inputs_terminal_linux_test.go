@@ -257,7 +257,7 @@ func TestChat_OffersToRepeatAuthorization(t *testing.T) {
 	s := p.onTerminal("chat", "--consent-timeout", "1ms")
 	s.answer(idlePrompt, "go")
 	const again = `Try again to authorize desk for helper\? \[y/N\]`
-	s.expect("authorization of the server desk by the agent helper.*" + again + "$")
+	s.expect("for the user to log in to the server helper/desk.*" + again + "$")
 	// An attempt during the connection's backoff fails without a new request for authorization.
 	for deadline := time.Now().Add(screenTimeout); strings.Count(s.screen(), "requests your authorization") < 2; {
 		if time.Now().After(deadline) {
