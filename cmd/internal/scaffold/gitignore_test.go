@@ -14,7 +14,7 @@ func TestWrite_IgnoresFilesWithKeys(t *testing.T) {
 	const (
 		key     = "q7Zk2Lw9XbT4mRv8q7Zk2Lw9"
 		digest  = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"
-		private = "secrets.yaml\ntokens.yaml\npsych.db*\n"
+		private = "secrets.yaml\ntokens.yaml\npsych.db*\naudit.log*\n"
 	)
 	for server, ignored := range map[string]string{
 		`"url": "https://example.com/s/` + key + `/mcp"`:                        "/agent.yaml\n",
