@@ -45,10 +45,18 @@ func (s Schedules) Create(ctx context.Context, settings journal.ScheduleSettings
 
 // CreateOnce is like [Schedules.Create], but safe to retry: it returns the schedule that the caller has created with the
 // same idempotency key, as long as that exists. It fails with [failure.InvalidArguments] if that call had other settings.
-// The empty key matches no schedule.
+// The empty key matches no schedule. For a schedule that a program sets up at each start, use [Schedules.Declare].
 func (s Schedules) CreateOnce(ctx context.Context, key string, settings journal.ScheduleSettings) (journal.Schedule, error) {
 	s.client.Key = key
 	return s.client.Create(ctx, settings)
+}
+
+// Declare creates the caller's schedule with a key, or gives the existing one these settings. A program can call it at
+// each start, in every process. The schedule keeps its ID and its history, and stays paused if it is. The keys are those of
+// [Schedules.CreateOnce], and must not be empty.
+func (s Schedules) Declare(ctx context.Context, key string, settings journal.ScheduleSettings) (journal.Schedule, error) {
+	s.client.Key = key
+	return s.client.Declare(ctx, settings)
 }
 
 // Get returns a schedule with the current status of its recent Runs.
