@@ -166,12 +166,17 @@ func (p *program) evaluate(ctx context.Context, f evalFlags, specFile string, pa
 		return err
 	}
 	eval.DefineHostTools(cases, p.host.Definitions())
-	deployed, start, err := p.load()
+	deployed, err := p.host.LoadCheckout(configOrDefault(p.config))
 	if err != nil {
 		return err
 	}
+	if deployed.LacksSecretsFile {
+		p.note("%s does not exist; continuing without its secrets", deployed.Config.Secrets.File)
+	}
 	options := deployed.Options()
-	options.Logger = start.Logger
+	if options.Logger, err = p.logger(); err != nil {
+		return err
+	}
 	if options.Model, options.Models, err = deployed.Models(); err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger, onlyReads bo
 func (d *Deployment) UseStored(ctx context.Context, options *Options, diagnostic bool) (release func(), err error) {
 	// Only warn about unusable keys. A durable token store reports them when it is opened, and without one
 	// only stored secrets need the keys.
-	if options.SecretKeys, err = d.tokenKeys(); err != nil {
+	if options.SecretKeys, err = d.tokenKeys(); err != nil && !d.LacksSecretsFile {
 		options.Logger.Warn("stored secrets are unavailable", zap.Error(err))
 	}
 	inMemory := d.file == "" || (d.Config.Store.Kind == config.Memory && !d.Config.Store.Unnamed)

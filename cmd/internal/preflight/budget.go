@@ -34,16 +34,23 @@ func (j *findings) checkPrices(definition spec.Spec, options deployment.Options,
 }
 
 // warnAboutWebhooks reports blocked URLs and unusable signing secrets.
-func (c *checker) warnAboutWebhooks(options deployment.Options) {
+func (c *checker) warnAboutWebhooks(d *deployment.Deployment) {
+	options := d.Options()
+	// A program's own resolver may need the network, which a check does not use.
+	canReadSecrets := options.MCP.Secrets != nil && d.Host.Secrets == nil && !d.LacksSecretsFile
 	for _, name := range slices.Sorted(maps.Keys(options.Tenants)) {
 		tenant := options.Tenants[name]
 		for _, key := range slices.Sorted(maps.Keys(tenant.Webhooks)) {
-			out, err := egress.New(egress.Options{Policy: options.Egress, Tenants: map[string]egress.Policy{name: {DenyHosts: tenant.DenyHosts}}})
+			out, err := egress.New(egress.Options{
+				Policy:   options.Egress,
+				Tenants:  map[string]egress.Policy{name: {DenyHosts: tenant.DenyHosts}},
+				FromFile: true,
+			})
 			if err == nil {
 				err = out.Judge(name, tenant.Webhooks[key].URL)
 				out.Close()
 			}
-			if err == nil && name != policy.Unlisted && options.MCP.Secrets != nil {
+			if err == nil && name != policy.Unlisted && canReadSecrets {
 				_, err = webhook.Signers(context.Background(), options.MCP.Secrets, name, tenant.Webhooks[key])
 			}
 			if err != nil {

@@ -120,7 +120,7 @@ func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.De
 			deployed, err := c.checkConfig(in.path)
 			result := Result{Path: in.path, Err: err}
 			if deployed != nil && !c.onlySpecs() {
-				result.Notes = redactionNotes(deployed.Config)
+				result.Notes = append(missingFileNotes(deployed), redactionNotes(deployed.Config)...)
 			}
 			c.Results = append(c.Results, result)
 			deployments = append(deployments, deployed)
@@ -137,7 +137,7 @@ func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.De
 	return nil
 }
 
-// loadDefaultConfig returns nil if the file is unusable, as in a fresh checkout that lacks the secrets file.
+// loadDefaultConfig returns nil if the file is unusable.
 func (c *checker) loadDefaultConfig() *deployment.Deployment {
 	c.implicit = true
 	d, err := c.checkConfig(c.options.DefaultConfig)
@@ -152,7 +152,7 @@ func (c *checker) loadDefaultConfig() *deployment.Deployment {
 func (c *checker) onlySpecs() bool { return c.SingleSpec || c.implicit }
 
 func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
-	d, err := deployment.Load(path)
+	d, err := c.options.Host.LoadCheckout(path)
 	if err != nil {
 		return nil, err
 	}
@@ -170,20 +170,20 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	if err := d.CheckTokenKey(); err != nil {
 		return d, err
 	}
-	if err := d.CheckContentKey(); err != nil {
+	if err := d.CheckContentKey(); err != nil && !d.LacksSecretsFile {
 		return d, err
 	}
 	if _, err := d.Pins(); err != nil {
 		return d, err
 	}
 	c.Warnings = append(c.Warnings, StorageWarnings(d.Config)...)
-	c.warnAboutWebhooks(d.Options())
+	c.warnAboutWebhooks(d)
 	c.Warnings = append(c.Warnings, LauncherWarnings(d.Config)...)
 	c.Warnings = append(c.Warnings, RoleWarnings(d.Config)...)
 	if _, _, err := d.Models(); err != nil {
 		c.warn("%v", err)
 	}
-	if http := d.Config.HTTP; http != nil && http.Tokens != "" {
+	if http := d.Config.HTTP; http != nil && http.Tokens != "" && !lacksTokensFile(d) {
 		return d, access.NewTokens(http.Tokens).Check()
 	}
 	return d, nil

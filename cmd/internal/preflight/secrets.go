@@ -2,6 +2,8 @@ package preflight
 
 import (
 	"errors"
+	"io/fs"
+	"os"
 	"slices"
 
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
@@ -17,6 +19,27 @@ type unsetSecrets struct {
 	secrets secretname.UnsetError
 	// result is the index of the configuration's Result.
 	result int
+}
+
+// lacksTokensFile reports whether a clone of a project lacks the tokens file, which git ignores like the secrets file.
+// Where the secrets file exists, the files are a deployment's, and a missing tokens file is a mistake.
+func lacksTokensFile(d *deployment.Deployment) bool {
+	if !d.LacksSecretsFile || d.Config.HTTP == nil || d.Config.HTTP.Tokens == "" {
+		return false
+	}
+	_, err := os.Stat(d.Config.HTTP.Tokens)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// missingFileNotes names the private files that the check had to do without.
+func missingFileNotes(d *deployment.Deployment) (notes []string) {
+	if d.LacksSecretsFile {
+		notes = append(notes, d.Config.Secrets.File+" does not exist, so the secrets were not checked")
+	}
+	if lacksTokensFile(d) {
+		notes = append(notes, d.Config.HTTP.Tokens+" does not exist, so the tokens were not checked")
+	}
+	return notes
 }
 
 // checkSecrets validates the secrets file of the configuration whose Result is added next. It leaves unset variables to
