@@ -8,5 +8,6 @@ import (
 func init() {
 	bridge.Engine = func(runtime any) *engine.Engine { return runtime.(*Runtime).engine }
 	bridge.Runtime = func(built *engine.Engine) any { return &Runtime{engine: built} }
+	bridge.RuntimeOfFile = func(built *engine.Engine, file bridge.File) any { return &Runtime{engine: built, file: &file} }
 	bridge.Config = func(options any) engine.Config { return options.(Options).config() }
 }

@@ -8,7 +8,7 @@ import (
 
 // SetQuotas replaces [Options.Quotas]. A limit below what a tenant has stored rejects new work and deletes nothing.
 func (r *Runtime) SetQuotas(quotas map[string]journal.Quotas) error {
-	return r.engine.Data.SetQuotas(quotas)
+	return r.changeSettings(func() error { return r.engine.Data.SetQuotas(quotas) })
 }
 
 // Retention returns the current value of [Options.Retention].
@@ -16,7 +16,7 @@ func (r *Runtime) Retention() journal.Retention { return r.engine.Data.Retention
 
 // SetRetention replaces [Options.Retention], also for a sweep in progress.
 func (r *Runtime) SetRetention(retention journal.Retention) error {
-	return r.engine.Data.SetRetention(retention)
+	return r.changeSettings(func() error { return r.engine.Data.SetRetention(retention) })
 }
 
 // Sweep deletes the Runs whose retention period has passed, in paced batches, and returns their

@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -88,11 +87,8 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 	if err != nil {
 		return nil, err
 	}
-	var servers []spec.Server
-	for _, agent := range version.Tree() {
-		servers = append(servers, agent.Spec().MCPServers...)
-	}
-	if len(servers) == 0 {
+	hasServers := func(agent spec.Version) bool { return len(agent.Spec().MCPServers) > 0 }
+	if !slices.ContainsFunc(version.Tree(), hasServers) {
 		return nil, usageError(selectSpec(args)+" has no MCP servers to pin", nil)
 	}
 	options.Records = journalmemory.New(0)
@@ -101,20 +97,9 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 		return nil, err
 	}
 	defer rt.Shutdown()
-	listed := make([]*pins.Server, len(servers))
-	for i, server := range servers {
-		address, err := messages.CanonicalAddress(server.Address())
-		if err != nil {
-			return nil, err
-		}
-		found, err := p.probeWith(ctx, rt, scope, engine.ProbeTargetOf(server))
-		if err != nil {
-			return nil, fmt.Errorf("cannot list the tools of server %q: %w", server.Name, err)
-		}
-		tools := slices.Concat(found.Snapshot.GetTools(), found.Snapshot.GetAppTools())
-		listed[i] = pins.Listed(address, found.Snapshot.GetInstructions(), tools)
-	}
-	return pins.NewSet(listed...), nil
+	return engine.ListPins(version, func(target engine.ProbeTarget) (*engine.Probed, error) {
+		return p.probeWith(ctx, rt, scope, target)
+	})
 }
 
 func (p *program) printPinChanges(changes []pins.Change, check bool, file string) error {

@@ -62,7 +62,9 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 	if err := runtime.Engine.Reload(options.Tenants, options.Approvals, options.Egress); err != nil {
 		return cmp.Or(err, runtime.SetRetention(retention))
 	}
-	runtime.SetPins(pins)
+	if err := runtime.SetPins(pins); err != nil {
+		return err
+	}
 	if d.observer != nil {
 		d.traceContent(changed.Config, runtime.logger)
 	}
