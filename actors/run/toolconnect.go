@@ -2,7 +2,6 @@ package run
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -61,7 +60,8 @@ func (c *callRunner) onConnectChecked(call *toolCall, err error, now time.Time) 
 	}
 	alias := serverToConnect(call)
 	found, _ := c.turn.listings.of(alias)
-	if err == nil && !found.seemedConnected { // otherwise the server has rejected the stored grant
+	isConnected := err == nil && !found.seemedConnected // otherwise the server has rejected the stored grant
+	if isConnected && !c.hasDeclined(alias) {
 		c.recordStart(call)
 		return
 	}
@@ -83,7 +83,7 @@ func (c *callRunner) whyCannotAsk(alias string, unconnected error) string {
 	switch {
 	case ondemand.Needs(unconnected) == journal.NeedsSecret:
 		return "that cannot be done in this chat, so tell the user, and do not ask for its value"
-	case slices.Contains(c.log.Declined, alias):
+	case c.hasDeclined(alias):
 		return "the user has already declined that, so continue without the server"
 	case c.isScheduled():
 		return "a scheduled run cannot ask for that, so say in your response what is missing"

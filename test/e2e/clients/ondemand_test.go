@@ -46,6 +46,18 @@ func TestOnDemand_ConnectsDeclinesAndDisconnects(t *testing.T) {
 	a.ask(connectCall("crm")).asksFor("crm") // another Run may ask again
 }
 
+func TestOnDemand_DeclinedServerStaysOmittedAfterALoginElsewhere(t *testing.T) {
+	t.Parallel()
+	a := newAssistant(t, "wiki", "crm").start()
+	a.decline(a.ask(connectCall("crm"), connectCall("wiki"), "crm__find {}", connectCall("crm")).asksFor("crm"))
+	call := a.asksFor("wiki")
+	a.logIn("crm")
+	a.decline(call)
+	contains(t, a.answer(), `"crm" is not connected`, "already declined")
+	equal(t, "the calls of the declined server", len(a.servers["crm"].Requests(mcptest.CallOf("find"))), 0)
+	contains(t, a.ask("crm__find {}").answer(), "found in crm") // the next Run has the server
+}
+
 // replay records the Run as a case, and checks that an evaluation shows the model the same prompt and results.
 func (a *assistant) replay() {
 	a.t.Helper()
