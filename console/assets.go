@@ -44,7 +44,10 @@ func newAsset(plain []byte) *asset {
 	})}
 }
 
-const indexPage = "index.html"
+const (
+	indexPage   = "index.html"
+	entryModule = "main.js"
+)
 
 var linkAttribute = regexp.MustCompile(`\b(href|src)="`)
 
@@ -60,6 +63,11 @@ func newSite(replaced map[string][]byte) *site {
 	contents["schemas/spec.json"] = []byte(schemas.Spec)
 	contents["schemas/config.json"] = []byte(schemas.Config)
 	maps.Copy(contents, replaced)
+	script, err := bundle(contents, entryModule)
+	if err != nil {
+		panic(err) // the modules are embedded, and a test bundles them
+	}
+	contents[entryModule] = script
 	digest := sha256.New()
 	s := &site{assets: map[string]*asset{}}
 	for _, name := range slices.Sorted(maps.Keys(contents)) {

@@ -39,7 +39,7 @@ func TestAssets_AreCompressedAndCached(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, err := io.ReadAll(reader); err != nil || string(text) != plain.Body.String() || !strings.Contains(string(text), "import ") {
+	if text, err := io.ReadAll(reader); err != nil || string(text) != plain.Body.String() || !strings.Contains(string(text), "$modules") {
 		t.Errorf("the compressed script is %q, %v", text, err)
 	}
 	if header := compressed.Header(); !strings.Contains(header.Get("Cache-Control"), "immutable") || header.Get("Vary") != "Accept-Encoding" {
