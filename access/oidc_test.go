@@ -195,6 +195,25 @@ func TestOIDC_NoRoleHasADefaultName(t *testing.T) {
 	}
 }
 
+func TestOIDC_GivesAGroupOnlyForTheProvidersName(t *testing.T) {
+	p := newProvider(t)
+	callers := access.NewOIDC(access.OIDCOptions{
+		Issuer:         p.URL,
+		Audiences:      []string{"psych"},
+		ApproverGroups: map[string]string{"finance": "/Staff/Finance", "cfo": "/Board", "unnamed": ""},
+	})
+	for _, test := range []struct{ claim, want []string }{
+		{[]string{"/Staff/Finance"}, []string{"finance"}},
+		{[]string{"/Staff/Finance", "/Board"}, []string{"cfo", "finance"}},
+		{[]string{"approver:finance", "finance", "/staff/finance", "/Staff", ""}, nil},
+	} {
+		caller, err := callers.Authenticate(t.Context(), p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": test.claim}))
+		if err != nil || len(caller.Roles) != len(test.want) || !slices.Equal(caller.Groups("acme"), test.want) {
+			t.Errorf("the claim %q gives the roles %v, %v; want the groups %v", test.claim, caller.Roles, err, test.want)
+		}
+	}
+}
+
 func TestOIDC_WarnsOnceOfARoleThatItIgnores(t *testing.T) {
 	p := newProvider(t)
 	for name, test := range map[string]struct {

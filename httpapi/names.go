@@ -63,20 +63,30 @@ func (a *API) readNames(r request) (response, error) {
 		return response{}, invalid("principal may be given at most %d times", maxNamesPerRead)
 	}
 	managesTenant := r.caller.Is(access.Admin) && tenant == r.caller.Scope.Tenant
-	notes := a.engine.Features.Notes
-	names := map[string]json.RawMessage{}
+	names := map[string]string{}
 	for _, principal := range query["principal"] {
 		scope, err := messages.NewScope(tenant, principal)
 		if err != nil || (!managesTenant && !r.caller.Sees(scope)) {
 			continue
 		}
-		note, err := notes.Note(r.Context(), scope, inventory.UserName.Name())
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-			return response{}, runstore.Failure(err)
+		name, err := a.nameOf(r.Context(), scope)
+		if err != nil {
+			return response{}, err
 		}
-		if note != nil {
-			names[principal] = note
+		if name != "" {
+			names[principal] = name
 		}
 	}
 	return response{body: map[string]any{"names": names}}, nil
+}
+
+// nameOf returns the stored name of a user, or "" if there is none. It does not check access.
+func (a *API) nameOf(ctx context.Context, user messages.Scope) (string, error) {
+	note, err := a.engine.Features.Notes.Note(ctx, user, inventory.UserName.Name())
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return "", runstore.Failure(err)
+	}
+	var name string
+	_ = json.Unmarshal(note, &name) // without a valid note, the user has no name
+	return name, nil
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/messages"
@@ -44,6 +45,22 @@ func (o *OIDC) validateTenant(found *strictyaml.Problems) {
 	if o.Require == nil {
 		found.Add(path, "http.oidc.fixed_tenant admits everyone who gets a token from the issuer; add require: {CLAIM: VALUE} for a claim that "+
 			"only your users have, or require: {} if the issuer is your own")
+	}
+}
+
+// validateGroups checks the names of the approver groups. A mistake is likely, because the map could be written either way around.
+func (o *OIDC) validateGroups(found *strictyaml.Problems) {
+	if o == nil {
+		return
+	}
+	const path = "$.http.oidc.approver_groups"
+	for _, group := range slices.Sorted(maps.Keys(o.ApproverGroups)) {
+		if !access.ApproverOf(group).Known() {
+			found.Add(path, `http.oidc.approver_groups: the key %.80q must be a group's name in the rules, with lowercase letters, digits, "_" and "-"; `+
+				`the provider's name is the value, as in finance: "/Staff/Finance"`, group)
+		} else if o.ApproverGroups[group] == "" {
+			found.Add(path, "http.oidc.approver_groups.%s must be the provider's name for that group", group)
+		}
 	}
 }
 
