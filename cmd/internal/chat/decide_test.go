@@ -87,6 +87,36 @@ func TestPrompt_UserCannotApproveWhenAnotherMust(t *testing.T) {
 	w.wantOneDenial(t)
 }
 
+var dropsForFinance = map[string]psych.Tenant{
+	"acme": {Rules: []approval.Rule{{Name: "drops", Then: journal.VerdictAsk, Approvers: []string{"finance"}}}},
+}
+
+func TestPrompt_UserCanOnlyDenyACallThatWaitsForAGroup(t *testing.T) {
+	w := startWaitingRun(t, dropsForFinance)
+	lines := []string{"y", "", `e {"n":3}`, "n"}
+	notes := w.prompt(t, func() string {
+		line := lines[0]
+		lines = lines[1:]
+		return line
+	})
+	if strings.Count(notes, "only a member of finance") != 3 {
+		t.Errorf("the notes are %s", notes)
+	}
+	w.wantOneDenial(t)
+}
+
+func TestPrompt_EndsOnceAGroupHasDecided(t *testing.T) {
+	w := startWaitingRun(t, dropsForFinance)
+	notes := w.prompt(t, func() string {
+		testfail.On(t, w.runtime.Runs().Deny(t.Context(), w.id, "", "fay", ""))
+		return ""
+	})
+	if notes != "" {
+		t.Errorf("the notes are %s", notes)
+	}
+	w.wantOneDenial(t)
+}
+
 func TestPrompt_LateApprovalDoesNotReachNextCall(t *testing.T) {
 	w := startWaitingRun(t, nil)
 	notes := w.prompt(t, func() string {

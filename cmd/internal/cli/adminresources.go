@@ -131,7 +131,7 @@ func (p *program) adminTokens() *cobra.Command {
 		return err
 	})
 	create.Flags().StringVar(&name, "name", "", "the token's `NAME`; random by default")
-	create.Flags().StringSliceVar(&roles, "role", nil, "additional roles: operator, approver, self_approver, admin, delegate or metrics")
+	create.Flags().StringSliceVar(&roles, "role", nil, "additional roles: operator, approver, approver:GROUP, self_approver, admin, delegate or metrics")
 	create.Flags().StringVar(&expiresIn, "expires-in", "", "expire after this `DURATION`, such as 30d")
 	create.Flags().StringVar(&expiresAt, "expires-at", "", "expire at this RFC 3339 `TIME`")
 	return commandGroup("tokens", "Manage stored API tokens", create,

@@ -41,7 +41,7 @@ a hash, and belongs in the file that http.tokens names; --into appends it there.
 			}
 			for _, role := range roles {
 				if !access.Role(role).Known() {
-					return usageError(fmt.Sprintf("unknown role %q; the roles are operator, approver, self_approver, admin, delegate and metrics", role), nil)
+					return usageError(fmt.Sprintf("unknown role %q; the roles are operator, approver, self_approver, admin, delegate, metrics and approver:GROUP, with a lowercase group", role), nil)
 				}
 			}
 			token, digest := access.New()
@@ -56,7 +56,7 @@ a hash, and belongs in the file that http.tokens names; --into appends it there.
 		},
 	}
 	cmd.Flags().StringVar(&scope, "scope", "", "the token's owner, as `TENANT/PRINCIPAL`")
-	cmd.Flags().StringSliceVar(&roles, "role", nil, "additional roles: operator, approver, self_approver, admin, delegate or metrics")
+	cmd.Flags().StringSliceVar(&roles, "role", nil, "additional roles: operator, approver, approver:GROUP, self_approver, admin, delegate or metrics")
 	known := []string{"operator", "approver", "self_approver", "admin", "delegate", "metrics"}
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(known, cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().StringVar(&into, "into", "", "append the entry to this tokens `FILE` instead of printing it to standard error")

@@ -71,6 +71,9 @@ func (c *checker) warnAboutRules(deployed config.Config, found stored) {
 	}
 	c.Warnings = append(c.Warnings, ruleWarnings(deployed, c.roots, found)...)
 	c.Warnings = append(c.Warnings, valueWarnings(deployed, c.roots, found)...)
+	if !c.onlySpecs() { // the author of a Spec need not have the tokens file
+		c.Warnings = append(c.Warnings, groupWarnings(deployed, found)...)
+	}
 	for _, tenant := range keys(found.specs) {
 		for _, version := range found.specs[tenant] {
 			c.warnAboutWebSearch("the stored Spec "+version.Name()+" of "+tenant, version, deployed)

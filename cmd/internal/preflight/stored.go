@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
@@ -17,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -27,6 +30,10 @@ type stored struct {
 	specs    map[string][]spec.Version
 	// tokenTenants holds the tenant of each token.
 	tokenTenants []string
+	// isUnread means that the store may hold more, because it was not read.
+	isUnread bool
+	// members holds the tokens that have the role of an approver group, and have not expired.
+	members []access.Caller
 }
 
 // checkStore returns what the deployment has stored. A store that cannot be read is an error only if connect is set.
@@ -95,7 +102,8 @@ func readStored(ctx context.Context, d *deployment.Deployment, connect bool) (st
 	found := stored{policies: map[string][]byte{}, specs: map[string][]spec.Version{}}
 	kind := d.Config.Store.Kind
 	inMemory := kind == config.Memory && !d.Config.Store.Unnamed
-	if inMemory || (kind == config.Postgres && !connect) {
+	found.isUnread = kind == config.Postgres && !connect
+	if inMemory || found.isUnread {
 		return found, nil
 	}
 	store, err := d.UnmigratedRecords(ctx)
@@ -111,16 +119,26 @@ func readStored(ctx context.Context, d *deployment.Deployment, connect bool) (st
 	if err != nil {
 		return found, err
 	}
-	for _, entry := range replica.ListAll(registry.KindTenant) {
-		found.policies[entry.Tenant] = entry.Data
-	}
-	for _, entry := range replica.ListAll(registry.KindToken) {
-		found.tokenTenants = append(found.tokenTenants, entry.Tenant)
-	}
+	found.addTenants(replica)
 	for _, entry := range replica.ListAll(registry.KindSpec) {
 		if version, err := entry.Spec(); err == nil {
 			found.specs[entry.Tenant] = append(found.specs[entry.Tenant], version)
 		}
 	}
 	return found, nil
+}
+
+// addTenants adds the policies and the tokens of a registry.
+func (s *stored) addTenants(replica *registry.Registry) {
+	for _, entry := range replica.ListAll(registry.KindTenant) {
+		s.policies[entry.Tenant] = entry.Data
+	}
+	for _, entry := range replica.ListAll(registry.KindToken) {
+		s.tokenTenants = append(s.tokenTenants, entry.Tenant)
+		holder := access.Caller{Scope: messages.Scope{Tenant: entry.Tenant}, Roles: entry.Token.Roles}
+		isValid := entry.Token.ExpiresAt.IsZero() || entry.Token.ExpiresAt.After(time.Now())
+		if isValid && holder.Groups(entry.Tenant) != nil {
+			s.members = append(s.members, holder)
+		}
+	}
 }

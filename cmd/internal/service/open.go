@@ -90,6 +90,7 @@ func (s *Service) startRuntime(ctx context.Context) (err error) {
 	s.closers = append(s.closers, s.Runtime.Shutdown)
 	s.options.Warn(d.ReserveSpace())
 	s.options.Warn(s.Runtime.UpgradeWarnings(ctx))
+	s.options.Warn(preflight.GroupWarnings(d.Config, s.Runtime.Engine.Registry))
 	joining.Joined(s.Runtime)
 	return nil
 }

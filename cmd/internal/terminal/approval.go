@@ -57,6 +57,9 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 	if wait.Because != "" {
 		addClause("because of " + wait.Because + ruleSuffix(wait.Rule))
 	}
+	if len(wait.Approvers) > 0 {
+		addClause("to be approved by a member of " + strings.Join(wait.Approvers, " or "))
+	}
 	if s.Whole && !wait.ExpiresAt.IsZero() {
 		addClause("until " + wait.ExpiresAt.Local().Format(time.DateTime))
 	}
