@@ -81,7 +81,8 @@ export interface TextStream extends AsyncGenerator<string> {
 /** Reports whether a Run has waits and nothing else to do. After one call's result, it runs briefly and is suspended again. */
 function needsDecision(run: Schemas["Run"]): boolean {
   const isIdle = run.status === "suspended" || (run.status === "running" && run.waits_for !== undefined);
-  return isIdle && run.waits.length > 0;
+  const isMember = run.only_waits === true; // a group's member cannot follow the Run's events
+  return (isIdle || isMember) && run.waits.length > 0;
 }
 
 /** An MCP elicitation request. */

@@ -99,7 +99,8 @@ def query_of(values: Mapping[str, Any]) -> dict[str, Any]:
 def needs_decision(run: types.Run) -> bool:
     """Reports whether a Run has waits and nothing else to do. After one call's result, it runs briefly and is suspended again."""
     is_idle = run["status"] == "suspended" or (run["status"] == "running" and "waits_for" in run)
-    return is_idle and bool(run["waits"])
+    is_member = run.get("only_waits", False)  # a group's member cannot follow the Run's events
+    return (is_idle or is_member) and bool(run["waits"])
 
 
 def is_temporary(error: Exception) -> bool:

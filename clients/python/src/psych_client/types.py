@@ -208,6 +208,7 @@ class RunInfo(TypedDict):
     has_unknown_write: NotRequired[bool]
     feedback: NotRequired[FeedbackCounts]
     draft: NotRequired[bool]
+    only_waits: NotRequired[bool]
 
 
 class Feedback(TypedDict):
@@ -708,13 +709,13 @@ class Run(TypedDict):
     has_unknown_write: NotRequired[bool]
     feedback: NotRequired[FeedbackCounts]
     draft: NotRequired[bool]
+    only_waits: NotRequired[bool]
     seq: int
     input: str
     unread: NotRequired[bool]
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
     put_off: NotRequired[str]
-    only_waits: NotRequired[bool]
     by_other: NotRequired[bool]
     series_ends: NotRequired[list[SeriesEnd]]
     incomplete_text: NotRequired[str]
