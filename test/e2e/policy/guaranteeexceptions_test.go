@@ -61,6 +61,10 @@ func init() {
 		page: "reference/rules.md", quote: "Sub-agents, other branches or conversations, retries, schedules, files and memory, or clients of the gateway",
 		instead: isOfferedNoSeries,
 	}, {
+		guarantee: "groups", ways: []string{"gateway"},
+		page: "reference/rules.md", quote: "A gateway client's tool call | Is refused immediately",
+		instead: isRefusedWithoutGroup,
+	}, {
 		guarantee: "bind", tools: []string{"peer"},
 		page: "guides/bind.md", quote: "Lacks the argument, as a peer does",
 		instead: isWithheldByBind,
@@ -112,6 +116,12 @@ func isOfferedNoSeries(x *trial) {
 	x.start(approval.Rules{Series: approval.Series{Tools: []string{x.tool.public}}})
 	x.decisions = map[int]decision{1: approveWithSeries}
 	x.request(pay{1}, pay{2}).want("held 1 by @selectors", "paid 1", "held 2 by @selectors")
+}
+
+func isRefusedWithoutGroup(x *trial) {
+	x.start(x.groupRules())
+	x.decisions = map[int]decision{1: approve}
+	x.request(pay{1}).want()
 }
 
 func isWithheldByBind(x *trial) {

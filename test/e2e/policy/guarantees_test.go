@@ -49,6 +49,7 @@ func TestGuarantees(t *testing.T) {
 var guarantees = map[string]func(*trial){
 	"approval": tryApproval,
 	"denial":   tryDenial,
+	"groups":   tryGroups,
 	"series":   trySeries,
 	"bind":     tryBind,
 	"order":    tryOrder,
@@ -69,6 +70,14 @@ func tryDenial(x *trial) {
 	x.start(approval.Rules{Custom: []approval.Rule{x.ruleFor(9, journal.VerdictDeny)}})
 	x.decisions = map[int]decision{2: approve, 9: approve}
 	x.request(pay{1}, pay{2}, pay{1}, pay{9}).want("held 1 by @selectors", "held 2 by @selectors", "paid 2", "held 1 by @selectors")
+}
+
+// A payment waits for the group of each rule that matches it, in turn, and is made only once all have approved.
+func tryGroups(x *trial) {
+	x.start(x.groupRules())
+	x.decisions = map[int]decision{1: approve, 8: approve, 9: approveFirstStep}
+	x.request(pay{1}, pay{2}).want("held 1 for [finance]", "paid 1", "held 2 for [finance]")
+	x.request(pay{8}, pay{9}).want("held 8 for [finance]", "held 8 for [cfo]", "paid 8", "held 9 for [finance]", "held 9 for [cfo]")
 }
 
 // A series covers the next two calls, unless it is ended or a call of its tool is denied.

@@ -41,6 +41,8 @@ const (
 	approve
 	// approveWithSeries also covers the next two calls, if the wait offers that.
 	approveWithSeries
+	// approveFirstStep approves for the first group, and denies for the second.
+	approveFirstStep
 )
 
 // trial is a deployment in virtual time for one cell of [TestGuarantees].
@@ -111,6 +113,15 @@ func (x *trial) total(limit float64, then journal.Verdict) approval.Rule {
 	return approval.Rule{Name: fmt.Sprint("total-", limit), Tools: []string{x.tool.public}, Total: total, Then: then}
 }
 
+// groupRules holds every payment for finance, and those of more than 5 for the CFO too.
+func (x *trial) groupRules() approval.Rules {
+	tools := []string{x.tool.public}
+	return approval.Rules{Custom: []approval.Rule{
+		{Name: "payroll", Tools: tools, Then: journal.VerdictAsk, Approvers: []string{"finance"}},
+		{Name: "large", Tools: tools, When: "int(args.task) > 5", Then: journal.VerdictAsk, Approvers: []string{"cfo"}},
+	}}
+}
+
 func (x *trial) bindAccount() approval.Rules {
 	binding := approval.Binding{Tools: []string{x.tool.public}, Arguments: map[string]string{"account": "tenant.account"}}
 	return approval.Rules{Selectors: []string{}, Bind: []approval.Binding{binding}}
@@ -163,16 +174,22 @@ func (x *trial) execute(ctx context.Context, arguments string) error {
 // decide notes a held payment, and returns the approver's decision.
 func (x *trial) decide(wait journal.Suspended) decision {
 	amount := int(gjson.GetBytes(wait.Arguments, "task").Int())
-	x.note(fmt.Sprintf("held %d by %s", amount, wait.Rule))
-	decided := x.decisions[amount]
-	if decided != approveWithSeries {
-		return decided
+	if wait.Approvers != nil {
+		x.note(fmt.Sprintf("held %d for %v", amount, wait.Approvers))
+	} else {
+		x.note(fmt.Sprintf("held %d by %s", amount, wait.Rule))
 	}
-	if wait.Series == nil {
+	switch decided := x.decisions[amount]; {
+	case decided == approveFirstStep && wait.ApprovedFor != nil:
+		return deny
+	case decided == approveWithSeries && wait.Series != nil:
+		x.note("series")
+		return approveWithSeries
+	case decided == deny:
+		return deny
+	default:
 		return approve
 	}
-	x.note("series")
-	return approveWithSeries
 }
 
 // report is what a request has caused.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -81,14 +82,17 @@ func sendToModel(ctx context.Context, x *trial, turns [][]string) {
 
 func (x *trial) decideAsApprover(id string, wait journal.Suspended, seen int64) {
 	ctx := x.t.Context()
-	runs := x.runtime.Runs()
+	approver := x.runtime.AsApprover(psych.Scope{Tenant: callers[x.token].Scope.Tenant, Principal: "cho"})
+	if wait.Approvers != nil {
+		approver = approver.OnlyFor(wait.Approvers...)
+	}
 	switch x.decide(wait) {
 	case deny:
-		check(x.t, runs.Deny(ctx, id, wait.CallID, "cho", "No.", psych.Seen(seen)))
-	case approve:
-		check(x.t, runs.Approve(ctx, id, wait.CallID, "cho", psych.Seen(seen)))
+		check(x.t, approver.Deny(ctx, id, wait.CallID, "No.", psych.Seen(seen)))
 	case approveWithSeries:
-		check(x.t, runs.Approve(ctx, id, wait.CallID, "cho", psych.Seen(seen), psych.WithSeries(2, time.Minute)))
+		check(x.t, approver.Approve(ctx, id, wait.CallID, psych.Seen(seen), psych.WithSeries(2, time.Minute)))
+	default:
+		check(x.t, approver.Approve(ctx, id, wait.CallID, psych.Seen(seen)))
 	}
 }
 
@@ -189,6 +193,21 @@ func sendToGatewayAgent(ctx context.Context, x *trial, turns [][]string) {
 	}
 	result := x.callAndDecide(ctx, "agent/agent", "agent", string(must(json.Marshal(arguments))(x.t)))
 	x.conversation = result.Get("_meta.psych/conversation").Str
+	x.decideForGroups()
+}
+
+// decideForGroups decides the waits for groups, about which the gateway does not ask, until every Run has finished.
+func (x *trial) decideForGroups() {
+	x.pollUntil("the Runs have finished", func() bool {
+		runs := must(x.runtime.Runs().List(x.t.Context(), journal.Query{}))(x.t)
+		for _, run := range runs {
+			result, _ := x.runtime.Runs().Get(x.t.Context(), run.RunID) // an unfinished or aborted Run has an error
+			if len(result.Waits) > 0 && result.Waits[0].Approvers != nil {
+				x.decideAsApprover(run.RunID, result.Waits[0], result.Seq)
+			}
+		}
+		return !slices.ContainsFunc(runs, func(run journal.Summary) bool { return !run.Status.Ended() })
+	})
 }
 
 // callAndDecide calls a tool of the gateway, and decides the approvals that it elicits. It disconnects when ctx is done.
