@@ -42,6 +42,7 @@ var (
 	oda      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "oda"}, Roles: []access.Role{access.Operator, access.Admin}}
 	eve      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "00u1f3a9c2-7b41"}, DisplayName: "Eve <i>Okafor</i>"}
 	long     = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: strings.Repeat("0a1b", 16)}, DisplayName: strings.Repeat("Wolfeschlegel", 7)}
+	fay      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "fay"}, Roles: []access.Role{access.Admin, access.ApproverOf("finance")}}
 	operator = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "root"}, Roles: []access.Role{access.Operator}}
 )
 
@@ -146,7 +147,7 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store, 
 	}
 	s.publishSpecs(gone.URL())
 	api := httpapi.New(httpapi.Options{
-		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "sam": sam, "ada": ada, "root": operator, "oda": oda, "eve": eve, "long": long}, Consents: consents,
+		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "sam": sam, "ada": ada, "root": operator, "oda": oda, "eve": eve, "long": long, "fay": fay}, Consents: consents,
 		Specs: func() map[string]spec.Version { return s.specs }, Currency: "EUR",
 	})
 	api.Mount("GET "+console.Path, console.Pages())

@@ -3,6 +3,7 @@ import { path, post } from "../api.js";
 import { none } from "../format.js";
 import { refresh } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
+import { isGroupRole, roleOfGroup } from "../run/held.js";
 import { useConfirmation } from "../ui/confirmation.js";
 import { DialogButton, Form, confirmButton, copyButton, field, notify } from "../ui/controls.js";
 import { Page, empty, icon, table } from "../ui/layout.js";
@@ -14,7 +15,7 @@ const lifetimes = [["30d", "In 30 days"], ["1d", "In 1 day"], ["90d", "In 90 day
 
 /**
  * A caller may grant the roles that it has, except that the metrics role is the operator's to grant.
- * An approver may also grant self_approver.
+ * An approver may also grant self_approver. An operator may grant any group, and so gets a field for their names.
  * @param {Caller} caller
  */
 function grantableRoles({ roles }) {
@@ -22,6 +23,9 @@ function grantableRoles({ roles }) {
   if (roles.includes("approver") && !roles.includes("self_approver")) own.push("self_approver");
   return roles.includes("operator") ? [...own, "metrics"] : own;
 }
+
+/** @param {string} names The names of groups, separated by commas or spaces. */
+const rolesOfGroups = (names) => names.split(/[\s,]+/).filter(Boolean).map((name) => (isGroupRole(name) ? name : roleOfGroup(name)));
 
 /** @param {Token} token */
 function expiry({ expires_at: at }) {
@@ -69,9 +73,10 @@ function CreateToken({ tenant: selected, caller }) {
   }
   return h(Form, {
     label: "Create",
-    async submit({ tenant = selected ?? "", name, principal, lifetime }, data) {
+    async submit({ tenant = selected ?? "", name, principal, lifetime, groups = "" }, data) {
       if (!isAccepted(await unknownTenantWarning(tenant.trim(), caller))) return;
-      const body = { name: name.trim(), principal: principal.trim(), roles: data.getAll("roles"), expires_in: lifetime || undefined };
+      const roles = [...data.getAll("roles"), ...rolesOfGroups(groups)];
+      const body = { name: name.trim(), principal: principal.trim(), roles, expires_in: lifetime || undefined };
       /** @type {{token: string}} */
       const created = await post(route(tenant.trim()), body);
       setToken(created.token);
@@ -84,5 +89,7 @@ function CreateToken({ tenant: selected, caller }) {
   field("Expires", h("select", { name: "lifetime" }, lifetimes.map(([value, label]) => h("option", { value }, label)))),
   h("fieldset", null, h("legend", null, "Roles"),
     grantableRoles(caller).map((role) => h("label", { class: "check" }, h("input", { type: "checkbox", name: "roles", value: role }), role))),
+  caller.roles.includes("operator") && field("Approver groups", h("input", { name: "groups", autocomplete: "off", autocapitalize: "none" }),
+    "Optional. The token approves the calls that rules hold for these groups, such as finance, cfo."),
   prompt);
 }

@@ -1,8 +1,8 @@
 // Sends a decision, and finds out whether it has applied. A card, the list of calls and a chat's buttons all decide through this.
-import { messageOf, path, post, sleep, statusOf } from "../api.js";
+import { getRun, messageOf, path, post, sleep, statusOf } from "../api.js";
 import { scopeName } from "../format.js";
 import { warn } from "../ui/controls.js";
-import { callerOn } from "./held.js";
+import { callerOn, keyOfRequest } from "./held.js";
 import { readRecords } from "./records.js";
 
 const retryMS = 2000;
@@ -27,14 +27,29 @@ async function findEnd(run, wait) {
 }
 
 /**
- * Is like findEnd after a request without a response. It waits until the runtime responds again. It does not repeat the
- * decision, because the approver may have changed their mind by then.
+ * Reports whether a wait is still open. It is for a group's member, who cannot read how it has ended.
  * @param {Run} run @param {Wait} wait
  */
-async function awaitEnd(run, wait) {
+async function stillWaits(run, wait) {
+  try {
+    const current = await getRun(run.run_id);
+    return current.waits.some((open) => keyOfRequest(current, open) === keyOfRequest(run, wait));
+  } catch (error) {
+    if (statusOf(error) === 404) return false;
+    throw error;
+  }
+}
+
+/**
+ * Returns the result of a check after a request without a response. It waits until the runtime responds again. It does not
+ * repeat the decision, because the approver may have changed their mind by then.
+ * @template T
+ * @param {Wait} wait @param {() => Promise<T>} check
+ */
+async function awaitCheck(wait, check) {
   for (;;) {
     try {
-      return await findEnd(run, wait);
+      return await check();
     } catch (error) {
       if (!isInconclusive(error)) throw error;
     }
@@ -75,7 +90,8 @@ function describeEnd(end, run, wait) {
 }
 
 /**
- * Sends a decision on a wait, and fails unless it has applied. It returns a notice if an approved call was put off, and otherwise "".
+ * Sends a decision on a wait, and fails unless it has applied. It returns a notice if an approved call was put off, or if
+ * a group's member cannot learn whose decision has applied, and otherwise "".
  * @param {Run} run A state of the Run in which the wait was open. @param {Wait} wait @param {Caller} caller @param {Decision} decision
  */
 export async function sendDecision(run, wait, caller, decision) {
@@ -87,16 +103,23 @@ export async function sendDecision(run, wait, caller, decision) {
     return putOff ? `Your approval is recorded, but ${putOff}.` : "";
   } catch (error) {
     if ([404, 409].includes(statusOf(error))) {
-      const end = await findEnd(run, wait).catch(() => undefined);
+      const end = run.only_waits ? undefined : await findEnd(run, wait).catch(() => undefined);
       throw new TooLate(describeEnd(end, run, wait) || `${messageOf(error)}.`, { cause: error });
     }
     if (!isInconclusive(error)) throw error;
-    const end = await awaitEnd(run, wait);
+    if (run.only_waits) {
+      if (await awaitCheck(wait, () => stillWaits(run, wait))) throw notRecorded(wait, error);
+      return `${subjectOf(wait)} no longer waits. The response was lost, so it is not known whether your decision or a colleague's has applied.`;
+    }
+    const end = await awaitCheck(wait, () => findEnd(run, wait));
     if (isSameDecision(end, callerOn(run, caller), decision)) return "";
     if (end) throw new TooLate(describeEnd(end, run, wait) || "The request no longer waits.", { cause: error });
-    throw new Error(`Your decision on ${subjectOf(wait)} has not been recorded. Decide again. ${messageOf(error)}`, { cause: error });
+    throw notRecorded(wait, error);
   }
 }
+
+/** @param {Wait} wait @param {unknown} cause */
+const notRecorded = (wait, cause) => new Error(`Your decision on ${subjectOf(wait)} has not been recorded. Decide again. ${messageOf(cause)}`, { cause });
 
 /**
  * Reports a decision that came too late, and throws any other error. It uses a notification, because the card is about to vanish.

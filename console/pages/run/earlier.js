@@ -78,11 +78,11 @@ export const countOpen = (unknown) => listedCalls(unknown).filter((call) => !cal
 
 /**
  * Returns a line that opens to list the earlier calls whose outcome is unknown. The cleared ones appear too, because the
- * approval of a reworded repeat may have cleared the wrong one.
- * @param {Wait} wait
+ * approval of a reworded repeat may have cleared the wrong one. A group's member gets only the warning about them.
+ * @param {Run} run @param {Wait} wait
  */
-export function unknownCalls({ unknown }) {
-  if (!unknown) return null;
+export function unknownCalls(run, { unknown }) {
+  if (!unknown || run.only_waits) return null;
   const calls = listedCalls(unknown);
   const unlisted = (unknown.unlisted_open ?? 0) + (unknown.unlisted_cleared ?? 0);
   if (calls.length + unlisted === 0) return null;

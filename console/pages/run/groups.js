@@ -4,7 +4,7 @@ import { plural } from "../format.js";
 import { h } from "../lib/preact.js";
 import { plain } from "../ui/text.js";
 import { earlierWrites, unknownCalls } from "./earlier.js";
-import { argumentBlocks, keyOfWait, labelList, originLink, sentMetadata, toolOf } from "./held.js";
+import { argumentBlocks, groupSteps, keyOfWait, labelList, originLink, sentMetadata, toolOf } from "./held.js";
 import { sentFiles } from "./parts.js";
 import { holdReasons } from "./reasons.js";
 import { showWarning, warningsOf } from "./warnings.js";
@@ -51,7 +51,8 @@ function detailsOf(run, wait) {
     detail("files", wait.sent_files, sentFiles(run, wait)),
     detail("metadata", wait.metadata, sentMetadata(wait)),
     ...warningsOf(run, wait).map((warning) => detail("warning", warning, showWarning(warning))),
-    detail("origin", wait.origin?.run_id, originLink(wait)),
+    detail("origin", wait.origin?.run_id, originLink(run, wait)),
+    detail("approvers", [wait.approvers, wait.approved_for], groupSteps(wait)),
     ...reasons ?? [detail("reason", wait.because, holdReasons(wait))],
     detail("labels", wait.labels, labelList(wait)),
   ];
@@ -85,7 +86,7 @@ export function callGroups(run, waits, selected, toggle) {
     return h("section", { key: `${first.class} ${first.name}`, class: "stack calls" },
       h("h3", { class: "row" }, toolOf(first), h("span", { class: "label" }, plural(group.length, "call"))),
       earlierWrites(run, group),
-      [...byUnknown.values()].map(unknownCalls),
+      [...byUnknown.values()].map((wait) => unknownCalls(run, wait)),
       group.length > 1 && h("div", { class: "stack shared" },
         h("h4", { class: "label" }, "The same for each call"),
         sent.shared && argumentBlocks(sent.shared, `each call of ${first.name}`, maxLineLength),

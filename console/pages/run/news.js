@@ -1,6 +1,6 @@
 // Stops an approval if something has happened that the approver may not have seen. A queued message is not a record of the
 // waiting Run, so the API's check of "seen" cannot detect it.
-import { getRun } from "../api.js";
+import { getRun, statusOf } from "../api.js";
 import { useRef, useState } from "../lib/preact.js";
 import { messageKeys } from "./briefing.js";
 import { countOf, countUncompared, writesRepeatedBy } from "./earlier.js";
@@ -42,7 +42,7 @@ export function useNewsCheck(shown, show) {
   const seenRun = useRef(shown);
   return async (waits) => {
     const seenAtClick = new Set(messageKeys(shown).filter((key) => seenMessages.has(key)));
-    const current = await getRun(shown.run_id);
+    const current = await readAgain(shown);
     const news = newMessage(seenAtClick, current)
       ?? newRepeat(seenRun.current, current, waits)
       ?? newUnknownWrite(seenRun.current, current)
@@ -60,11 +60,26 @@ export function useNewsCheck(shown, show) {
   };
 }
 
+/**
+ * Returns the current state of a Run. A group's member no longer finds it once a colleague has decided its last call. That is no
+ * news about the call, so this returns the shown state, and the decision then reports that it came too late.
+ * @param {Run} shown
+ */
+async function readAgain(shown) {
+  try {
+    return await getRun(shown.run_id);
+  } catch (error) {
+    if (shown.only_waits && statusOf(error) === 404) return shown;
+    throw error;
+  }
+}
+
 /** @param {Set<string>} seen @param {Run} current @returns {News | null} */
 function newMessage(seen, current) {
   const message = messageKeys(current).find((key) => !seen.has(key));
   if (!message) return null;
-  return { message, reason: "Nothing was approved, because the user has sent a new message. Read it, and decide again." };
+  const advice = current.only_waits ? "Ask them about it" : "Read it";
+  return { message, reason: `Nothing was approved, because the user has sent a new message. ${advice}, and decide again.` };
 }
 
 /** @param {Run} before @param {Run} current @param {Wait[]} waits @returns {News | null} */

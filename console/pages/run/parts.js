@@ -40,11 +40,19 @@ export const producedFiles = ({ run_id: run, files = [] }) => fileRows(run, file
 
 /**
  * Returns the files that a waiting call will send to its server. Those of a sub-agent's call are in that agent's Run.
+ * A group's member cannot open them.
  * @param {Run} run @param {Wait} wait
  */
 export function sentFiles(run, { origin, sent_files: sent = [] }) {
   const files = new Map(sent.map((file) => [file.path, { ...file, media_type: file.media_type ?? "" }]));
-  return files.size > 0 && [h("p", { class: "label" }, "Sends ", plural(files.size, "file")), fileRows(origin?.run_id ?? run.run_id, [...files.values()])];
+  const rows = run.only_waits ? [...files.values()].map(closedFileRow) : fileRows(origin?.run_id ?? run.run_id, [...files.values()]);
+  return files.size > 0 && [h("p", { class: "label" }, "Sends ", plural(files.size, "file")), rows];
+}
+
+/** @param {{path: string, size: number}} file */
+function closedFileRow(file) {
+  return h("div", { class: "row", key: file.path }, icon("paperclip"),
+    facts(text(file.path.slice("/files/".length)), plural(file.size, "byte"), "its content is private"));
 }
 
 /** @param {string} run @param {{path: string, size: number, media_type: string}[]} files */

@@ -2,9 +2,9 @@
 import { authorize } from "../consent.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef } from "../lib/preact.js";
-import { runLink } from "../router.js";
 import { Button, notify, warn } from "../ui/controls.js";
 import { focusTitle } from "../ui/layout.js";
+import { rememberName } from "../ui/person.js";
 import { badge } from "../ui/status.js";
 import { RelativeTime, code, facts, text } from "../ui/text.js";
 import { Approval } from "./approval.js";
@@ -12,7 +12,7 @@ import { userMessages } from "./briefing.js";
 import { Bulk } from "./bulk.js";
 import { reportTooLate, sendDecision } from "./decide.js";
 import { AnswerForm } from "./elicitation.js";
-import { isOwn, keyOfRequest, originLink, toolOf } from "./held.js";
+import { isOwn, keyOfRequest, linkIfReadable, originLink, toolOf } from "./held.js";
 import { useRecent } from "./recent.js";
 import { hasLostSeries } from "./seriesends.js";
 import { isForClient } from "./trace.js";
@@ -37,6 +37,7 @@ export const canDecide = (run, reason, caller) => reason !== "authorization" || 
  * @param {boolean} [inChat] The cards follow the conversation's messages, so they do not repeat them.
  */
 export function waitCards(run, waits, caller, inChat) {
+  if (run.user_name) rememberName(run.scope, run.user_name);
   const held = waits.filter((wait) => wait.reason === "approval");
   const cards = waits.map((wait) => h(WaitCard, { key: keyOfRequest(run, wait), run, wait, caller, inChat }));
   const bulk = held.length > 0 ? [h(Bulk, { key: run.run_id, run, caller })] : [];
@@ -78,8 +79,8 @@ function WaitCard({ run, wait, caller, inChat }) {
   return h("article", { ref, class: "panel wait", "aria-labelledby": id },
     h("div", { class: "panel-head" },
       h("h2", { id, class: "row", tabIndex: -1 }, heading(run, wait, inChat)),
-      facts(originLink(wait),
-        !inChat && h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)),
+      facts(originLink(run, wait),
+        !inChat && linkIfReadable(run, run.run_id, ["Run of ", text(run.spec)]),
         wait.requested_at && ["requested ", h(RelativeTime, { at: wait.requested_at, isPast: true })],
         ["expires ", h(RelativeTime, { at: wait.expires_at })])),
     blockedCalls(run, wait),

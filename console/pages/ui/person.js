@@ -21,6 +21,14 @@ export function resetNames(caller) {
 }
 
 /**
+ * Stores a name that came with a Run, because the caller may not look it up.
+ * @param {Scope} scope @param {string} name
+ */
+export function rememberName({ tenant, principal }, name) {
+  names.set(JSON.stringify([tenant, principal]), Promise.resolve(name));
+}
+
+/**
  * The users of one page share a request. If it fails, they keep their IDs.
  * @param {Scope} scope
  */

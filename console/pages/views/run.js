@@ -31,6 +31,9 @@ export function RunView({ id, caller }) {
   useEffect(() => {
     if (live.statusChanges > 0 && !(details.data && isFinished(details.data))) refresh();
   }, [live.statusChanges, live.disconnected]);
+  useEffect(() => {
+    if (details.data?.only_waits) location.replace(link(path`/waiting/${id}`)); // a group's member sees only the calls that wait
+  }, [details.data?.only_waits]);
   // Only the stream tells whether this is a gateway call, and whether that call succeeded.
   const run = trace.started ? details.data : undefined;
   const tree = useTree(caller, trace);

@@ -61,7 +61,8 @@ func Start(tb testing.TB, lifetime time.Duration, clients ...Client) *Provider {
 }
 
 // RegisterPage registers a public client for a web page at redirectURI, and returns its ID. In a browser, the provider shows a
-// form with the field "User" and the button "Log in". Every user's tokens have the tenant acme and the role approver.
+// form with the field "User" and the button "Log in". Every user's tokens have the tenant acme and the role approver. A user
+// whose name has a dot, such as fay.Finance, has the role /Staff/Finance instead.
 func (p *Provider) RegisterPage(redirectURI string) string {
 	p.tb.Helper()
 	metadata, err := json.Marshal(map[string]any{

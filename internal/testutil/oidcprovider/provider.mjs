@@ -45,8 +45,11 @@ class Adapter {
   }
 }
 
-// The claims that every user's ID token and access tokens have.
-const membership = { tenant: "acme", roles: ["approver"] };
+// The claims of a user's ID token and access tokens. A user such as fay.Finance is only in the directory's group /Staff/Finance.
+function membershipOf(user) {
+  const [, group] = user.split(".");
+  return { tenant: "acme", roles: [group ? `/Staff/${group}` : "approver"] };
+}
 
 const make = (issuer) =>
   new Provider(issuer, {
@@ -57,11 +60,11 @@ const make = (issuer) =>
     }),
     scopes: ["openid", "offline_access", "read"],
     // A person of any name exists.
-    findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId, email: `${accountId}@example.com`, email_verified: true, ...membership }) }),
-    claims: { openid: ["sub", ...Object.keys(membership)], email: ["email", "email_verified"] },
+    findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId, email: `${accountId}@example.com`, email_verified: true, ...membershipOf(accountId) }) }),
+    claims: { openid: ["sub", "tenant", "roles"], email: ["email", "email_verified"] },
     // As with most providers, an ID token has the claims of all requested scopes.
     conformIdTokenClaims: false,
-    extraTokenClaims: (_, token) => (token.accountId ? membership : undefined),
+    extraTokenClaims: (_, token) => (token.accountId ? membershipOf(token.accountId) : undefined),
     // A page may call the endpoints if the client redirects to its origin.
     clientBasedCORS: (_, origin, client) => client.redirectUris.some((uri) => new URL(uri).origin === origin),
     interactions: { url: (_, interaction) => `/interaction/${interaction.uid}` },
