@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -77,6 +78,7 @@ func (s *fixture) awaitGroup(path, group string) {
 }
 
 func TestGroups_WhoMayDecide(t *testing.T) {
+	testenv.Gate(t, "starts two Runs for each kind of caller")
 	nettest.Virtual(t, func(t testing.TB) {
 		s := newFixture(t, withMembers)
 		byDee := object{"decided_by": "dee"}

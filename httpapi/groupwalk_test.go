@@ -12,6 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -25,6 +26,7 @@ var memberRoutes = []string{"GET /v1/runs?waiting=true", "GET /v1/runs/{run}", "
 // A member walks every route of the API document, so a new route joins this test by itself. Except on memberRoutes, they must get
 // what they would get without their role.
 func TestGroups_MemberFindsNothingButTheirWaits(t *testing.T) {
+	testenv.Gate(t, "sends thousands of requests")
 	nettest.Virtual(t, func(t testing.TB) {
 		s := newFixture(t, withMembers)
 		s.dropsNeed("cfo", "finance", "audit")

@@ -716,6 +716,7 @@ class Run(TypedDict):
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
     put_off: NotRequired[str]
+    user_name: NotRequired[str]
     by_other: NotRequired[bool]
     series_ends: NotRequired[list[SeriesEnd]]
     incomplete_text: NotRequired[str]
