@@ -283,3 +283,17 @@ func TestInit_CommandsActAsTheTokensUser(t *testing.T) {
 	_, output := p.serve()
 	contains(t, output, "warning", "bad: skipped")
 }
+
+func TestInit_ACloneIsCheckedAndEvaluated(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, map[string]string{"cases/hello.yaml": `{input: Hello, expect: ['state == "completed"']}`})
+	p.run(0, "init")
+	for _, ignored := range []string{"secrets.yaml", "tokens.yaml"} {
+		check(t, os.Remove(filepath.Join(p.dir, ignored)))
+	}
+	contains(t, p.run(0, "check", "."), "secrets.yaml does not exist", "tokens.yaml does not exist")
+	p.useModel(mcptest.Say("Hello."))
+	output := p.run(0, "eval", "cases")
+	contains(t, output, "secrets.yaml does not exist")
+	omits(t, output, "WARN")
+}
