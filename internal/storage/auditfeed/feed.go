@@ -8,11 +8,13 @@
 package auditfeed
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -26,6 +28,9 @@ import (
 const (
 	// maxBacklog limits the lines that wait in memory, in bytes. Further lines are only counted.
 	maxBacklog = 16 << 20
+	// maxChunk limits one write, in bytes, unless a single line is longer. The log may share the feed's pipe or socket, and
+	// Linux keeps other writers' data out of a write only up to this size.
+	maxChunk = 4096
 	// writeTimeout is how long the writer may block before the feed counts as failed, as when nothing reads its pipe.
 	writeTimeout = 5 * time.Second
 	// retryDelay is the time between attempts while the writer fails.
@@ -40,25 +45,27 @@ var (
 
 // Feed is the audit feed of one runtime or command. It is safe for concurrent use. A nil Feed writes nothing.
 type Feed struct {
-	out    io.Writer
-	logger *zap.Logger
-	runs   *cache.Cache[string, *run]
+	// fallback gets the lines that out has not accepted when the feed is closed.
+	out, fallback io.Writer
+	logger        *zap.Logger
+	runs          *cache.Cache[string, *run]
 	// wake starts an attempt to write. stop is closed by Close, and stopped once the goroutine has exited.
 	wake, stop, stopped chan struct{}
 
 	mu sync.Mutex
-	// queued holds the lines that the goroutine has not taken yet. backlog counts their bytes, and those that it has
-	// taken but not written.
-	queued  []byte
-	backlog int
+	// backlog holds the lines that are not completely written. Its bytes never change, so they may be read without mu.
+	// partial is how many bytes of its first line are written.
+	backlog []byte
+	partial int
 	// waiters holds the calls of flush that the next attempt will report to.
 	waiters []chan error
 	// lost counts the lines that did not fit in the backlog, since the last line that reported such a count.
-	lost int64
+	// totalLost counts them since the feed's start.
+	lost, totalLost int64
 	// err is the error of the last attempt. writingSince is the start of the attempt in progress, or zero.
 	err          error
 	writingSince time.Time
-	anonymous    anonymous
+	requests     requestCounts
 	isClosed     bool
 }
 
@@ -68,12 +75,13 @@ func New(out io.Writer, logger *zap.Logger) *Feed {
 		return nil
 	}
 	f := &Feed{
-		out:     out,
-		logger:  logger,
-		runs:    cache.New[string, *run](maxCachedCalls),
-		wake:    make(chan struct{}, 1),
-		stop:    make(chan struct{}),
-		stopped: make(chan struct{}),
+		out:      out,
+		fallback: os.Stderr,
+		logger:   logger,
+		runs:     cache.New[string, *run](maxCachedCalls),
+		wake:     make(chan struct{}, 1),
+		stop:     make(chan struct{}),
+		stopped:  make(chan struct{}),
 	}
 	go f.serve()
 	return f
@@ -87,8 +95,9 @@ func (f *Feed) add(l line) bool {
 	if f.isClosed {
 		return false
 	}
-	if f.backlog+len(encoded) > maxBacklog {
+	if len(f.backlog)+len(encoded) > maxBacklog {
 		f.lost++
+		f.totalLost++
 		return false
 	}
 	f.enqueue(encoded)
@@ -99,10 +108,7 @@ func (f *Feed) add(l line) bool {
 }
 
 // enqueue adds to the backlog without checking its limit. The caller holds mu.
-func (f *Feed) enqueue(encoded []byte) {
-	f.queued = append(f.queued, encoded...)
-	f.backlog += len(encoded)
-}
+func (f *Feed) enqueue(encoded []byte) { f.backlog = append(f.backlog, encoded...) }
 
 func (f *Feed) signal() {
 	select {
@@ -164,7 +170,17 @@ func (f *Feed) Err() error {
 	return fmt.Errorf("the audit feed cannot be written (%s), so only read-only tools are called", reason)
 }
 
-// Close writes the remaining lines. If that fails or times out, it logs that they are lost.
+// Backlog returns the size of the lines that wait in memory, and the number of lines that have ever been dropped.
+func (f *Feed) Backlog() (waitingBytes, lostLines int64) {
+	if f == nil {
+		return 0, 0
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return int64(len(f.backlog)), f.totalLost
+}
+
+// Close writes the remaining lines. If that fails or times out, it writes them to standard error instead.
 func (f *Feed) Close() {
 	if f == nil {
 		return
@@ -172,22 +188,60 @@ func (f *Feed) Close() {
 	f.mu.Lock()
 	wasClosed := f.isClosed
 	f.isClosed = true
+	f.enqueueCounts()
+	f.enqueueLost()
 	f.mu.Unlock()
 	if wasClosed {
 		return
 	}
 	close(f.stop)
+	awaitWriter(f.stopped)
+
+	f.mu.Lock()
+	remaining := f.backlog
+	cause := cmp.Or(f.err, errStalled)
+	f.mu.Unlock()
+	if len(remaining) == 0 {
+		return
+	}
+	// Standard error may have the same stalled reader as the feed, and must not keep the process from exiting.
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f.writeToFallback(remaining, cause)
+	}()
+	awaitWriter(done)
+}
+
+// awaitWriter waits up to writeTimeout for a goroutine that writes. If it is blocked, it exits when its write returns.
+func awaitWriter(done <-chan struct{}) {
 	timeout := time.NewTimer(writeTimeout)
 	defer timeout.Stop()
 	select {
-	case <-f.stopped:
-	case <-timeout.C: // the goroutine exits when the writer returns
+	case <-done:
+	case <-timeout.C:
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.backlog > 0 {
-		f.logger.Error("the last lines of the audit feed are lost", zap.Int("bytes", f.backlog), zap.Error(cmp.Or(f.err, errStalled)))
+}
+
+func (f *Feed) writeToFallback(lines []byte, cause error) {
+	f.logger.Error("cannot write the last lines of the audit feed, so they go to standard error",
+		zap.Int("lines", bytes.Count(lines, []byte{'\n'})), zap.Error(cause))
+	for len(lines) > 0 {
+		chunk := firstChunk(lines)
+		if _, err := f.fallback.Write(chunk); err != nil {
+			return
+		}
+		lines = lines[len(chunk):]
 	}
+}
+
+// firstChunk returns as many whole lines as fit in maxChunk, and at least one.
+func firstChunk(lines []byte) []byte {
+	end := bytes.LastIndexByte(lines[:min(len(lines), maxChunk)], '\n')
+	if end < 0 {
+		end = bytes.IndexByte(lines, '\n')
+	}
+	return lines[:end+1]
 }
 
 // serve writes the lines until the feed is closed.
@@ -195,50 +249,48 @@ func (f *Feed) serve() {
 	defer close(f.stopped)
 	counts := time.NewTicker(countInterval)
 	defer counts.Stop()
-	var unwritten []byte
 	var retry <-chan time.Time
 	for {
 		select {
 		case <-f.wake:
 		case <-retry:
 		case <-counts.C:
-			f.reportAnonymous()
+			f.reportCounts()
 		case <-f.stop:
-			f.reportAnonymous()
-			_, _ = f.attempt(unwritten) // Close reports what remains
+			_ = f.attempt() // Close reports what remains
 			return
 		}
-		var err error
-		unwritten, err = f.attempt(unwritten)
 		retry = nil
-		if err != nil {
+		if err := f.attempt(); err != nil {
 			retry = time.After(retryDelay)
 		}
 	}
 }
 
-// attempt writes what the previous attempt has left, and then the queued lines. It returns what it could not write.
-func (f *Feed) attempt(unwritten []byte) ([]byte, error) {
-	f.mu.Lock()
-	if f.lost > 0 && f.err == nil {
+// enqueueLost adds the line that counts the dropped lines, if there are any. The caller holds mu.
+func (f *Feed) enqueueLost() {
+	if f.lost > 0 {
 		f.enqueue(line{Event: eventLost, Count: f.lost}.encode())
 		f.lost = 0
 	}
-	lines := f.queued
-	if len(unwritten) > 0 {
-		lines = append(unwritten, lines...)
-	}
-	waiters := f.waiters
+}
+
+// attempt writes the backlog, and reports the result to the calls of flush that have been waiting.
+func (f *Feed) attempt() error {
+	f.mu.Lock()
 	hadFailed := f.err != nil
-	f.queued = nil
+	if !hadFailed {
+		f.enqueueLost()
+	}
+	lines := f.backlog[f.partial:]
+	waiters := f.waiters
 	f.waiters = nil
 	f.writingSince = time.Now()
 	f.mu.Unlock()
 
-	written, err := f.write(lines, len(waiters) > 0 || hadFailed)
+	err := f.write(lines, len(waiters) > 0 || hadFailed)
 
 	f.mu.Lock()
-	f.backlog -= written
 	f.err = err
 	f.writingSince = time.Time{}
 	if f.lost > 0 && err == nil {
@@ -254,22 +306,39 @@ func (f *Feed) attempt(unwritten []byte) ([]byte, error) {
 	case err == nil && hadFailed:
 		f.logger.Warn("the audit feed has recovered")
 	}
-	return lines[written:], err
+	return err
 }
 
-// write passes lines to the writer, which may be the embedding program's.
-func (f *Feed) write(lines []byte, toDisk bool) (written int, err error) {
+// write passes the start of the backlog to the writer, which may be the embedding program's.
+func (f *Feed) write(lines []byte, toDisk bool) (err error) {
 	defer panics.Recover(f.logger, &err)
-	if len(lines) > 0 {
-		if written, err = f.out.Write(lines); err != nil {
-			return written, err
+	for len(lines) > 0 {
+		chunk := firstChunk(lines)
+		written, err := f.out.Write(chunk)
+		f.removeWritten(chunk[:written])
+		if err != nil {
+			return err
 		}
-		if written < len(lines) {
-			return written, io.ErrShortWrite
+		if written < len(chunk) {
+			return io.ErrShortWrite
 		}
+		lines = lines[written:]
 	}
 	if toDisk {
-		err = syncOutput(f.out)
+		return syncOutput(f.out)
 	}
-	return written, err
+	return nil
+}
+
+// removeWritten removes from the backlog the lines that a write has completed.
+func (f *Feed) removeWritten(written []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	end := f.partial + len(written)
+	complete := bytes.LastIndexByte(f.backlog[:end], '\n') + 1
+	f.backlog = f.backlog[complete:]
+	f.partial = end - complete
+	if len(f.backlog) == 0 {
+		f.backlog = nil // its array may be large after a failure
+	}
 }

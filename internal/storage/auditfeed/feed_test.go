@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -28,6 +30,7 @@ var ann = messages.Scope{Tenant: "acme", Principal: "ann"}
 type disk struct {
 	mu      sync.Mutex
 	text    []byte
+	writes  []string
 	size    int
 	synced  int
 	syncErr error
@@ -41,6 +44,7 @@ func (d *disk) Write(lines []byte) (int, error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.writes = append(d.writes, string(lines))
 	n := min(len(lines), d.size-len(d.text))
 	d.text = append(d.text, lines[:n]...)
 	if n < len(lines) {
@@ -151,6 +155,8 @@ func TestFeed_BlockedOutputDelaysOnlyTheFirstWrite(t *testing.T) {
 		out := &disk{size: 1 << 20, unblocked: make(chan struct{})}
 		core, logs := observer.New(zap.ErrorLevel)
 		feed := New(out, zap.New(core))
+		stderr := &disk{size: 1 << 20, unblocked: out.unblocked} // as under systemd, both have one reader
+		feed.fallback = stderr
 		start := time.Now()
 		store := startWrite(t, feed)
 		for range 2 {
@@ -162,14 +168,66 @@ func TestFeed_BlockedOutputDelaysOnlyTheFirstWrite(t *testing.T) {
 			t.Errorf("the error is %v", err)
 		}
 		feed.Close()
-		if logs.FilterMessageSnippet("are lost").Len() != 1 {
+		if logs.FilterMessageSnippet("go to standard error").Len() != 1 {
 			t.Errorf("the log has %v", logs.All())
 		}
 		close(out.unblocked)
+		synctest.Wait()
+		if starts, _ := stderr.count(t, eventCallStart); starts != 1 {
+			t.Errorf("standard error has %s", stderr.text)
+		}
 	})
 }
 
-func TestFeed_LimitsOnlyUnauthenticatedRequests(t *testing.T) {
+func TestClose_PassesTheWaitingLinesToStandardError(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		request := Request{Caller: ann, Route: "/v1/runs"}
+		out := &disk{size: 150} // the first line, and a part of the second
+		stderr := &disk{size: 1 << 20}
+		feed := New(out, zap.NewNop())
+		feed.fallback = stderr
+		for range 100 {
+			feed.AddRequest(request)
+		}
+		feed.AddRequest(Request{Route: "/healthz"})
+		feed.AddRequest(Request{Caller: ann, Route: strings.Repeat("r", maxBacklog)})
+		synctest.Wait()
+		if waitingBytes, lostLines := feed.Backlog(); waitingBytes == 0 || lostLines != 1 {
+			t.Errorf("%d bytes are waiting, and %d lines are lost", waitingBytes, lostLines)
+		}
+		feed.Close()
+
+		requests, _ := stderr.count(t, eventRequest)
+		_, counted := stderr.count(t, eventAnonymous)
+		_, lost := stderr.count(t, eventLost)
+		if requests != 99 || counted != 1 || lost != 1 {
+			t.Errorf("standard error has %d requests, counts %d, and reports %d lost lines", requests, counted, lost)
+		}
+	})
+}
+
+func TestFeed_WritesWholeLinesThatAPipeKeepsTogether(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		out := &disk{size: 1 << 30, unblocked: make(chan struct{})}
+		feed := New(out, zap.NewNop())
+		for i := range 200 {
+			feed.AddRequest(Request{Caller: ann, Route: strings.Repeat("r", i*i/8)})
+		}
+		close(out.unblocked)
+		feed.Close()
+		for _, written := range out.writes {
+			isAtomic := len(written) <= maxChunk || strings.Count(written, "\n") == 1
+			if !isAtomic || !strings.HasSuffix(written, "\n") {
+				t.Errorf("a write has %d bytes and %d line breaks", len(written), strings.Count(written, "\n"))
+			}
+		}
+		if requests, _ := out.count(t, eventRequest); requests != 200 {
+			t.Errorf("the feed has %d requests", requests)
+		}
+	})
+}
+
+func TestFeed_CountsUnauthenticatedRequests(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		out := &disk{size: 1 << 30}
 		feed := New(out, zap.NewNop())
@@ -177,7 +235,7 @@ func TestFeed_LimitsOnlyUnauthenticatedRequests(t *testing.T) {
 			for range 1000 {
 				feed.AddRequest(Request{Route: "/v1/runs", Status: http.StatusUnauthorized})
 				feed.AddRequest(Request{Route: "/healthz", Status: http.StatusOK})
-				feed.AddRequest(Request{Caller: ann, Route: "/v1/runs", Status: http.StatusTooManyRequests})
+				feed.AddRequest(Request{Caller: ann, Route: "/v1/runs", Status: http.StatusForbidden})
 			}
 			time.Sleep(countInterval + time.Second)
 		}
@@ -189,6 +247,73 @@ func TestFeed_LimitsOnlyUnauthenticatedRequests(t *testing.T) {
 			t.Errorf("the feed has %d requests, and counts %d in %d lines", requests, counted, lines)
 		}
 	})
+}
+
+func TestFeed_CountsEachCallersRateLimitedRequests(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		out := &disk{size: 1 << 30}
+		feed := New(out, zap.NewNop())
+		limited := func(user, delegate string) {
+			caller := messages.Scope{Tenant: "acme", Principal: user}
+			feed.AddRequest(Request{Caller: caller, Delegate: delegate, Route: "/v1/runs", Status: http.StatusTooManyRequests})
+		}
+		for i := range 1000 {
+			limited("ann", "")
+			limited(strconv.Itoa(i), "backend")
+		}
+		limited("bob", "")
+		time.Sleep(countInterval + time.Second)
+		limited("ann", "")
+		feed.Close()
+
+		var counts []string
+		for text := range strings.Lines(string(out.text)) {
+			if gjson.Get(text, "event").Str == eventLimited {
+				counts = append(counts, gjson.Get(text, "[tenant,user,delegate,route,count]").Raw)
+			}
+		}
+		slices.Sort(counts)
+		want := []string{`["acme","ann","/v1/runs",940]`, `["acme","backend","/v1/runs",940]`}
+		if requests, _ := out.count(t, eventRequest); requests != 2*maxRejections+2 || !slices.Equal(counts, want) {
+			t.Errorf("the feed has %d requests, and the counts %s", requests, counts)
+		}
+	})
+}
+
+func TestFile_FollowsItsPathWithoutASignal(t *testing.T) {
+	for name, rotate := range map[string]func(path string) error{
+		"deleted": os.Remove,
+		"renamed": func(path string) error { return os.Rename(path, path+".1") },
+		"replaced": func(path string) error {
+			return errors.Join(os.Rename(path, path+".1"), os.WriteFile(path, nil, 0o600))
+		},
+		"truncated": func(path string) error { return os.Truncate(path, 0) },
+	} {
+		file := &File{Path: filepath.Join(t.TempDir(), "audit.log")}
+		_, err := file.Write([]byte("1\n"))
+		testfail.On(t, errors.Join(err, rotate(file.Path)))
+		_, err = file.Write([]byte("2\n"))
+		file.Close()
+		if got, _ := os.ReadFile(file.Path); string(got) != "2\n" || err != nil {
+			t.Errorf("%s: the file has %q after %v", name, got, err)
+		}
+	}
+}
+
+func TestFile_FailsWhileItsPathCannotBeOpened(t *testing.T) {
+	dir := t.TempDir()
+	file := &File{Path: filepath.Join(dir, "audit.log")}
+	defer file.Close()
+	_, err := file.Write([]byte("1\n"))
+	testfail.On(t, errors.Join(err, os.RemoveAll(dir)))
+	if n, err := file.Write([]byte("2\n")); n != 0 || err == nil {
+		t.Errorf("%d bytes went to a deleted file, with the error %v", n, err)
+	}
+	testfail.On(t, os.Mkdir(dir, 0o700))
+	_, err = file.Write([]byte("2\n"))
+	if got, _ := os.ReadFile(file.Path); string(got) != "2\n" || err != nil {
+		t.Errorf("the file has %q after %v", got, err)
+	}
 }
 
 func TestFile_RepairsAnUnfinishedLine(t *testing.T) {
@@ -216,11 +341,13 @@ func TestFile_OpensThePathAgainAfterAFailedWrite(t *testing.T) {
 	testfail.On(t, file.Reopen())
 	file.useReopened()
 	testfail.On(t, file.file.Close())
-	testfail.On(t, os.Remove(file.Path))
+	var err error
+	file.file, err = os.Open(file.Path) // it is still the same file, but writes fail
+	testfail.On(t, err)
 	if _, err := file.Write([]byte("{}\n")); err == nil {
 		t.Fatal("the write has not failed")
 	}
-	_, err := file.Write([]byte("{}\n"))
+	_, err = file.Write([]byte("{}\n"))
 	if got, _ := os.ReadFile(file.Path); string(got) != "{}\n" || err != nil {
 		t.Errorf("the file has %q after %v", got, err)
 	}

@@ -14,8 +14,8 @@ import (
 // maxFragment limits how much of a file's end is read to find an unfinished line.
 const maxFragment = 64 << 10
 
-// File appends lines to a file that other processes may append to as well. It opens the file on first use, and is safe
-// for concurrent use.
+// File appends lines to a file that other processes may append to as well. It opens the file on first use, and again
+// whenever its path no longer names it. It is safe for concurrent use.
 type File struct {
 	Path string
 	// reopened is the file that the next write switches to, or nil.
@@ -29,7 +29,7 @@ type File struct {
 }
 
 // Reopen opens the path for the following writes, as after the file has been renamed. If that fails, the previous file
-// stays in use. It does not wait for a write that is blocked.
+// stays in use while the path names it. It does not wait for a write that is blocked.
 func (f *File) Reopen() error {
 	// Without O_NONBLOCK, opening a named pipe would wait for its reader.
 	opened, err := os.OpenFile(f.Path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600)
@@ -64,9 +64,10 @@ func (f *File) Write(lines []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.useReopened()
-	// An operator may have deleted the file to free the disk. Its space is released only once it is closed.
-	if f.file == nil || f.hasFailed {
-		if err := f.Reopen(); err != nil && f.file == nil {
+	// The file may have been rotated or deleted without a signal, and no reader would find further lines in it. After a failure,
+	// the descriptor itself may be broken, as on a network file system.
+	if isAtPath := f.isAtPath(); !isAtPath || f.hasFailed {
+		if err := f.Reopen(); err != nil && !isAtPath {
 			return 0, err
 		}
 		f.useReopened()
@@ -88,6 +89,19 @@ func (f *File) Write(lines []byte) (int, error) {
 		return bytes.LastIndexByte(lines[:present+written], '\n') + 1, err
 	}
 	return len(lines), nil
+}
+
+// isAtPath reports whether a file is open, and the path still names it. The caller holds mu.
+func (f *File) isAtPath() bool {
+	if f.file == nil {
+		return false
+	}
+	opened, err := f.file.Stat()
+	if err != nil {
+		return false
+	}
+	named, err := os.Stat(f.Path)
+	return err == nil && os.SameFile(opened, named)
 }
 
 // fragment returns the bytes after the file's last line break. It returns none if the file cannot be read.

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// countInterval is the time between the lines that count unauthenticated requests.
+	// countInterval is the time between the lines that count requests.
 	countInterval = time.Minute
-	// maxRejections limits the requests without a valid token that get a line of their own in one interval. Anyone can
-	// send those, so without a limit they could fill the disk, and thereby stop all writes.
+	// maxRejections limits the rejected requests of one sender that get a line of their own in one interval. A client that
+	// retries in a loop could otherwise fill the disk, and thereby stop every tenant's writes.
 	maxRejections = 60
 )
 
@@ -28,21 +28,37 @@ type Request struct {
 	Remote string
 }
 
-// anonymous holds the unauthenticated requests of the current interval.
-type anonymous struct {
-	// rejections counts those that have got a line, and counts holds the others.
-	rejections int
-	counts     map[routeStatus]int64
+// requestCounts holds the state of the current interval.
+type requestCounts struct {
+	// rejections counts each sender's rejected requests that have got a line of their own.
+	rejections map[sender]int
+	// counts holds the requests that have not.
+	counts map[requestKind]int64
 }
 
-type routeStatus struct {
+// sender is the owner of a request's token, or zero if the request is unauthenticated. A delegate can name any number of
+// users, so its requests are counted without them.
+type sender struct{ tenant, user, delegate string }
+
+func (r Request) sender() sender {
+	if r.Delegate != "" {
+		return sender{tenant: r.Caller.Tenant, delegate: r.Delegate}
+	}
+	return sender{tenant: r.Caller.Tenant, user: r.Caller.Principal}
+}
+
+// requestKind identifies the requests that one line counts.
+type requestKind struct {
+	sender
 	route  string
 	status int
 }
 
-// AddRequest adds the line of a request, or counts an unauthenticated one.
+// AddRequest adds the line of a request. It only counts most of those that no rate limit restricts: the unauthenticated
+// ones, and those that a limit has rejected.
 func (f *Feed) AddRequest(r Request) {
-	if r.Caller == (messages.Scope{}) && f.countAnonymous(r) {
+	isUnlimited := r.Caller == (messages.Scope{}) || r.Status == http.StatusTooManyRequests
+	if isUnlimited && f.count(r) {
 		return
 	}
 	f.add(line{
@@ -58,31 +74,48 @@ func (f *Feed) AddRequest(r Request) {
 	})
 }
 
-// countAnonymous counts a request and returns true, unless it is one of the interval's first rejected tokens.
-func (f *Feed) countAnonymous(r Request) bool {
+// count counts a request and returns true, unless it is one of its sender's first rejections in the interval.
+func (f *Feed) count(r Request) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	isRejection := r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden
-	if isRejection && f.anonymous.rejections < maxRejections {
-		f.anonymous.rejections++
+	if f.requests.counts == nil {
+		f.requests = requestCounts{rejections: map[sender]int{}, counts: map[requestKind]int64{}}
+	}
+	from := r.sender()
+	isRejection := r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || r.Status == http.StatusTooManyRequests
+	if isRejection && f.requests.rejections[from] < maxRejections {
+		f.requests.rejections[from]++
 		return false
 	}
-	if f.anonymous.counts == nil {
-		f.anonymous.counts = map[routeStatus]int64{}
-	}
-	f.anonymous.counts[routeStatus{r.Route, r.Status}]++
+	f.requests.counts[requestKind{from, r.Route, r.Status}]++
 	return true
 }
 
-// reportAnonymous queues the counts, and starts a new interval. While the backlog is full, it keeps counting instead.
-func (f *Feed) reportAnonymous() {
+// reportCounts queues the counts, and starts a new interval. While the backlog is full, it keeps counting instead.
+func (f *Feed) reportCounts() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.backlog > maxBacklog {
-		return
+	if len(f.backlog) <= maxBacklog {
+		f.enqueueCounts()
 	}
-	for key, count := range f.anonymous.counts {
-		f.enqueue(line{Event: eventAnonymous, Route: key.route, Status: key.status, Count: count}.encode())
+}
+
+// enqueueCounts is like [Feed.reportCounts], but ignores the backlog's limit. The caller holds mu.
+func (f *Feed) enqueueCounts() {
+	for kind, count := range f.requests.counts {
+		event := eventLimited
+		if kind.sender == (sender{}) {
+			event = eventAnonymous
+		}
+		f.enqueue(line{
+			Event:    event,
+			Tenant:   kind.tenant,
+			User:     kind.user,
+			Delegate: kind.delegate,
+			Route:    kind.route,
+			Status:   kind.status,
+			Count:    count,
+		}.encode())
 	}
-	f.anonymous = anonymous{}
+	f.requests = requestCounts{}
 }

@@ -34,6 +34,14 @@ func Of(store journal.Store) *Store {
 	return nil
 }
 
+// FeedOf returns the feed of a journal, or nil if it has none.
+func FeedOf(store journal.Store) *Feed {
+	if audited := Of(store); audited != nil {
+		return audited.feed
+	}
+	return nil
+}
+
 func (s *Store) audited() *Store { return s }
 
 // Unwrap returns the wrapped store, which may implement optional interfaces.
@@ -80,7 +88,7 @@ func (s *adminStore) AdminHead(ctx context.Context, knownWrite string) (revision
 	return revision, "", false, err
 }
 
-// AddAuditRecord adds the line of a record that the audit log has stored.
+// AddAuditRecord adds the line of an administrative action. The audit log usually has the same record.
 func (f *Feed) AddAuditRecord(record journal.AuditRecord) {
 	if f == nil {
 		return
