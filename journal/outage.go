@@ -14,6 +14,8 @@ const (
 	DependencyMCPServer  Dependency = "mcp_server"
 	DependencySecrets    Dependency = "secrets"
 	DependencyTokenStore Dependency = "token_store"
+	// DependencyAuditFeed is the audit feed, which must have the line of a write before that write is sent.
+	DependencyAuditFeed Dependency = "audit_feed"
 	// DependencyLease is the lease of the process that executes the Run.
 	DependencyLease Dependency = "lease"
 	// DependencyTask is an MCP task that has not finished.

@@ -6,10 +6,10 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// hasWaitedTooLong reports whether the Run has waited for an unavailable server until the time for its report, and has
-// sent none of its unfinished calls.
+// hasWaitedTooLong reports whether the Run has waited for a server or the audit feed until the time for its report, and
+// has sent none of its unfinished calls.
 func (c *callRunner) hasWaitedTooLong() bool {
-	hasWaited := c.state == stateLoading && c.waits.lastRetry.Dependency == journal.DependencyMCPServer
+	hasWaited := c.state == stateLoading && reportCanDoWithout(c.waits.lastRetry.Dependency)
 	if !hasWaited || !c.reportsEarly() || c.log.Settled() || c.journal.busy() || c.now().Before(c.timePlan().ReportAt()) {
 		return false
 	}

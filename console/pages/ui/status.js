@@ -20,7 +20,7 @@ export const statusBadge = (status) => badge(status, tones[status]);
 /** @type {Record<string, string>} */
 const dependencies = {
   model: "the model", mcp_server: "an MCP server", token_store: "the token store", lease: "a lease", task: "an MCP task", memory: "memory",
-  agent: "a sub-agent", conversation: "an earlier Run",
+  agent: "a sub-agent", conversation: "an earlier Run", audit_feed: "the audit feed",
 };
 
 /** @param {string} name */

@@ -29,7 +29,8 @@ func WarningCodes(ctx context.Context, store journal.Store, id string, until int
 // IsOutage reports whether a Run waits because a dependency is unavailable, and not for work in progress or its turn.
 func IsOutage(retry journal.RetryScheduled) bool {
 	switch retry.Dependency {
-	case journal.DependencyModel, journal.DependencyMCPServer, journal.DependencySecrets, journal.DependencyTokenStore:
+	case journal.DependencyModel, journal.DependencyMCPServer, journal.DependencySecrets, journal.DependencyTokenStore,
+		journal.DependencyAuditFeed:
 		return true
 	default:
 		return false

@@ -20,6 +20,9 @@ const (
 	// headStart applies in a cluster, where each Run's ID hashes to a preferred node. The other nodes wait this long
 	// before they claim the Run. That is enough for the preferred node to poll once, if it has a free slot.
 	headStart = pollInterval + 2*tickInterval
+	// auditDelay is how long a process whose audit feed fails leaves a due Run that waits for the feed to other processes.
+	// Another node needs a poll and this node's headStart to claim it.
+	auditDelay = 2 * (pollInterval + headStart)
 	// lookahead is how many unowned Runs a poll lists beyond the number of free slots. A Run's headStart begins when a
 	// poll first lists it. Listing it early means that this delay has usually elapsed by the time that a slot is free.
 	lookahead = 256

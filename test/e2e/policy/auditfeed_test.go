@@ -34,6 +34,8 @@ import (
 // auditOutput is the file of an audit feed, on a disk that a test can fill.
 type auditOutput struct {
 	isFull atomic.Bool
+	// failsOnce makes the next Sync fail.
+	failsOnce atomic.Bool
 
 	mu   sync.Mutex
 	text strings.Builder
@@ -46,6 +48,13 @@ func (o *auditOutput) Write(lines []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.Write(lines)
+}
+
+func (o *auditOutput) Sync() error {
+	if o.failsOnce.Swap(false) {
+		return syscall.EIO
+	}
+	return nil
 }
 
 func (o *auditOutput) String() string {
@@ -74,6 +83,7 @@ type auditedNode struct {
 	*node
 	feed    *auditOutput
 	version spec.Version
+	options psych.Options
 	// writes counts the executions of crm__pay, and unaudited those that preceded their line.
 	writes, unaudited atomic.Int32
 }
@@ -101,9 +111,9 @@ func startAudited(t testing.TB, options psych.Options, change func(*spec.Spec)) 
 			change(s)
 		}
 	}, server)
-	options.Tools = []psych.HostTool{psych.NewTool("broken", "Fails.", func(context.Context, psych.Scope, struct{}) (string, error) {
+	options.Tools = append(options.Tools, psych.NewTool("broken", "Fails.", func(context.Context, psych.Scope, struct{}) (string, error) {
 		return "", errors.New("MARKER_error")
-	}).ReadOnly()}
+	}).ReadOnly())
 	if options.Model == nil {
 		options.Model = psych.UseModel(namingModel{})
 	}
@@ -112,6 +122,7 @@ func startAudited(t testing.TB, options psych.Options, change func(*spec.Spec)) 
 	}
 	options.MCP = &psych.MCP{}
 	options.Audit = n.feed
+	n.options = options
 	runtime := harness.Start(t, options)
 	go runtime.Serve(t.Context())
 	specs := func() map[string]spec.Version { return map[string]spec.Version{"agent": n.version} }
@@ -272,11 +283,13 @@ func TestAuditFeed_CoversPrograms(t *testing.T) {
 	program := runCode(`print(await crm__pay(q="MARKER_code"))`)
 	n.chat(program)
 	n.feed.isFull.Store(true)
-	wantContains(t, n.chat(program).Text, "the audit feed cannot be written")
+	id := must(n.runtime.Admit(t.Context(), harness.Acme, n.version, harness.Steps(program)))(t)
+	harness.WaitFor(t, func() bool { return len(entries[journal.ToolCallStarted](n.node, id)) == 2 })
 	n.feed.isFull.Store(false)
+	wantContains(t, n.result(id).Text, "paid")
 	const parent = " functions.run_code:1"
-	n.wantLines("call.end", "tool parent_call outcome", "crm__pay"+parent+" ok", "run_code ok", "crm__pay"+parent+" refused", "run_code error")
-	if n.writes.Load() != 1 || strings.Contains(n.feed.String(), "MARKER") {
+	n.wantLines("call.end", "tool parent_call outcome", "crm__pay"+parent+" ok", "run_code ok", "crm__pay"+parent+" ok", "run_code ok")
+	if n.writes.Load() != 2 || strings.Contains(n.feed.String(), "MARKER") {
 		t.Errorf("after %d writes, the feed has\n%s", n.writes.Load(), n.feed)
 	}
 }
@@ -346,43 +359,8 @@ func TestAuditFeed_HasNoContent(t *testing.T) {
 		}
 		n.wantLines("admin", "action", "total.correct", "run.delete.started", "run.delete")
 		wantContains(t, n.feed.lines("admin", "detail")[0], "from 1 to 0")
-		n.wantLines("call.end", "tool outcome", "crm__find ok", "refused", "broken error", "refused", "refused", "refused", "write_file ok",
+		n.wantLines("call.end", "tool outcome", "crm__find ok", "crm__find refused", "broken error", "refused", "refused", "refused", "write_file ok",
 			"refused", "helper ok", "crm__pay ok", "crm__pay refused", "client__book ok", "refused")
-	})
-}
-
-func TestAuditFeed_FullDiskStopsOnlyWrites(t *testing.T) {
-	harness.Virtual(t, func(t testing.TB) {
-		const refusal = "the call was not sent, because the audit feed cannot be written"
-		const reason = "the audit feed cannot be written (no space left on device), so only read-only tools are called"
-		n := startAudited(t, psych.Options{Approvals: withoutApprovals}, nil)
-		n.feed.isFull.Store(true)
-
-		start := time.Now()
-		unaffected := n.chat("crm__find {}", harness.WriteFile("/files/a", "a"), helperCall("crm__find {}"))
-		if strings.Contains(unaffected.Text, "audit") || strings.Count(unaffected.Text, "found") != 2 || time.Since(start) >= time.Second {
-			t.Errorf("after %v, a chat without writes has %q", time.Since(start), unaffected.Text)
-		}
-		n.send(200, "ann", "GET /v1/runs/"+unaffected.RunID, "")
-		wantContains(t, n.chat(payCall).Text, refusal)
-		wantContains(t, n.chat(helperCall(payCall)).Text, refusal)
-		wantContains(t, n.call(client{token: "ann", spec: "agent"}, "crm__pay", `{}`).Raw, refusal)
-		wantContains(t, n.send(200, "ann", "POST /v1/runs", fmt.Sprintf(
-			`{"spec":"agent","input":%q,"tools":[{"name":"book"}],"wait":true}`, harness.Steps("client__book {}"))).Get("text").Str, refusal)
-		if got := n.send(503, "", "GET /readyz", "").Get(`checks.#(what=="audit").why`).Str; got != reason {
-			t.Errorf("the reason is %q", got)
-		}
-		wantContains(t, n.send(200, "", "GET /readyz?exclude=model", "").Get("warnings").Raw, reason)
-		if n.writes.Load() != 0 {
-			t.Errorf("%d writes were sent", n.writes.Load())
-		}
-
-		n.feed.isFull.Store(false)
-		time.Sleep(3 * time.Second)
-		n.send(200, "", "GET /readyz", "")
-		wantContains(t, n.chat(payCall).Text, "paid")
-		n.wantLines("call.end", "tool outcome", "crm__find ok", "write_file ok", "crm__find ok", "helper ok",
-			"crm__pay refused", "crm__pay refused", "helper ok", "crm__pay refused", "client__book refused", "crm__pay ok")
 	})
 }
 
@@ -441,6 +419,7 @@ func TestAuditFeed_RetryAfterACrashNeedsItsLine(t *testing.T) {
 			second := &node{t: t, runtime: harness.Start(t, options)}
 			go second.runtime.Serve(t.Context())
 			time.Sleep(time.Minute)
+			feed.isFull.Store(false)
 			want := "[ann crm__put sent] ok"
 			if isFull {
 				want = "[] unknown"

@@ -153,7 +153,7 @@ type Status = Literal["running", "suspended", "cancelling", "completed", "failed
 type Reason = Literal["approval", "authorization", "input"]
 
 
-type Dependency = Literal["model", "mcp_server", "secrets", "token_store", "lease", "task", "memory", "agent", "conversation"]
+type Dependency = Literal["model", "mcp_server", "secrets", "token_store", "audit_feed", "lease", "task", "memory", "agent", "conversation"]
 
 
 type Outcome = Literal["ok", "error", "refused", "unknown"]
