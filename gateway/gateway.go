@@ -12,7 +12,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/requestaudit"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/engine"
-	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -60,8 +59,6 @@ type Gateway struct {
 	tenantListeners fair.Slots[string]
 	// agentCalls counts each tenant's calls of agents in progress.
 	agentCalls fair.Slots[string]
-	// audit is the runtime's audit feed, or nil.
-	audit *auditfeed.Feed
 	// listening is done once EndListening has been called.
 	listening    context.Context
 	endListening context.CancelFunc
@@ -85,7 +82,6 @@ func New(options Options) *Gateway {
 		g.engine = bridge.Engine(options.Runtime)
 		g.sessions = mcpserver.NewSessions(g.engine.Data.SessionKey)
 		g.authority.Erasures = g.engine.Registry
-		g.audit = g.engine.Audit
 		g.authority.Logger = g.engine.Logger
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
@@ -97,7 +93,7 @@ func New(options Options) *Gateway {
 
 // ServeHTTP implements [http.Handler].
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	requestaudit.Serve(g.audit, w, r, g.mux.ServeHTTP)
+	requestaudit.Serve(g.engine, g.Specs, w, r, g.mux.ServeHTTP)
 }
 
 // EndListening closes all notification streams and stops waiting for agents, so that clients reconnect elsewhere.

@@ -66,6 +66,21 @@ func TestAuditFeed_HasTheChangesOfCommands(t *testing.T) {
 		"admin run.delete.started", "admin run.delete", "admin tenant.export.started", "admin tenant.export")
 }
 
+func TestAuditFeed_HasARekeyAndANewSchedule(t *testing.T) {
+	t.Parallel()
+	dir := directoryOf(t, map[string]string{
+		"runtime.yaml": "store: 'sqlite:runs.db'\nmodel: {api: scripted, script: script.yaml}\naudit: {file: audit.log}\nspecs: agent.yaml\n" +
+			"secrets: {file: secrets.yaml, content_key: content}",
+		"script.yaml":  "turns: [{text: done}]",
+		"agent.yaml":   "{name: agent, model: m}",
+		"secrets.yaml": `"*": {"*": {content: a key of sixteen bytes}}`,
+	})
+	runIn(t, dir, "run", "agent.yaml", "--input", "Hi.")
+	runIn(t, dir, "schedules", "create", "agent", "--input", "Hi.", "--cron", "0 9 * * *", "--scope", "local/ann")
+	runIn(t, dir, "rekey")
+	wantAuditLines(t, filepath.Join(dir, "audit.log"), "run.start", "run.end", "schedule.create", "admin key.rekey.started", "admin key.rekey")
+}
+
 func TestAuditFeed_KeepsOutOfACommandsResults(t *testing.T) {
 	t.Parallel()
 	stdout, stderr := runIn(t, auditedDirectory(t, "-"), "admin", "export", "local")
