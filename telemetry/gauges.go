@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine"
+	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -55,10 +56,22 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 	})
 	set(nil, m.memoryWaiting, map[string]int{"": usage.Waiting})
 	set(nil, m.modelQueue, map[string]int{"": e.Budgets.RateLimits.Waiting()})
+	m.setAuditFeed(e.Audit)
 	held, err := e.Held(ctx)
 	m.setConnections(held, err)
 	m.setWaits(runtime.Runs().List(ctx, journal.Query{Status: journal.StatusRunning, Limit: psych.MostWaiting}))
 	m.collectedAt = time.Now()
+}
+
+// setAuditFeed sets the gauges of the audit feed. They are 0 if feed is nil.
+func (m *metrics) setAuditFeed(feed *auditfeed.Feed) {
+	failing := 0
+	if feed.Err() != nil {
+		failing = 1
+	}
+	waitingBytes, _ := feed.Backlog()
+	set(nil, m.auditFailing, map[string]int{"": failing})
+	set(nil, m.auditWaiting, map[string]int{"": int(waitingBytes)})
 }
 
 // setWaits sets the gauges of Runs that wait for a dependency. The data comes from the store, because a

@@ -34,6 +34,7 @@ type metrics struct {
 	waits, modelWaits                                *prometheus.CounterVec
 	memory, memoryWaiting, modelQueue                *prometheus.GaugeVec
 	waiting, nextRetry                               *prometheus.GaugeVec
+	auditFailing, auditWaiting                       *prometheus.GaugeVec
 
 	// collecting guards collectedAt, the time when the gauges were last collected.
 	collecting  sync.Mutex
@@ -53,7 +54,7 @@ var (
 	dependencies = []string{
 		string(journal.DependencyModel), string(journal.DependencyMCPServer), string(journal.DependencySecrets),
 		string(journal.DependencyTokenStore), string(journal.DependencyLease), string(journal.DependencyTask), string(journal.DependencyMemory),
-		string(journal.DependencyAgent),
+		string(journal.DependencyAgent), string(journal.DependencyAuditFeed),
 	}
 )
 
@@ -109,6 +110,8 @@ func newMetrics() *metrics {
 		memory:          gauges("psych_memory_bytes", "The memory budget, and its use by data in flight, histories and caches.", "part"),
 		memoryWaiting:   gauges("psych_memory_waiting", "Responses, requests and reads that wait for memory."),
 		nextRetry:       gauges("psych_next_retry_timestamp_seconds", "Unix time of the earliest scheduled retry, or 0 if there is none.", "dependency"),
+		auditFailing:    gauges("psych_audit_feed_failing", "1 while this process cannot write its audit feed, and otherwise 0."),
+		auditWaiting:    gauges("psych_audit_feed_waiting_bytes", "Size of the audit feed's lines that wait in memory."),
 	}
 	runtimeCounter := func(name, help string, count func(*engine.Engine) int64) {
 		with.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 {
@@ -128,6 +131,11 @@ func newMetrics() *metrics {
 		func(e *engine.Engine) int64 { return e.Schedules.Pauses() })
 	runtimeCounter("psych_sweep_failures_total", "Sweeps that failed to delete some expired data.",
 		func(e *engine.Engine) int64 { return e.Data.FailedSweeps() })
+	runtimeCounter("psych_audit_feed_lost_lines_total", "Lines of the audit feed that were dropped because too many were waiting.",
+		func(e *engine.Engine) int64 {
+			_, lostLines := e.Audit.Backlog()
+			return lostLines
+		})
 	m.registerWarnings(with)
 	m.initSeries()
 	return m

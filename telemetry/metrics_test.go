@@ -35,7 +35,7 @@ var labels = map[string][]string{
 	"gen_ai_operation_name": {"chat", "execute_tool"}, "gen_ai_provider_name": {"_OTHER"}, "gen_ai_request_model": {"gpt-5"},
 	"gen_ai_token_type": {"input", "output"}, "mcp_method_name": {"tools/call"}, "error_type": {"", "tool_error"},
 	"part": {"limit", "in_flight", "histories", "cached"},
-	"le":   {"#", "+Inf"}, "quantile": {"#"}, "dependency": {"model", "mcp_server", "secrets", "token_store", "lease", "task", "memory", "agent"},
+	"le":   {"#", "+Inf"}, "quantile": {"#"}, "dependency": {"model", "mcp_server", "secrets", "token_store", "lease", "task", "memory", "agent", "audit_feed"},
 }
 
 // awaitReports waits until the connections have reported their state, which they do shortly after a change. A scrape cannot
