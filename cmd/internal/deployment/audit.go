@@ -78,7 +78,7 @@ func (d *Deployment) Audited(ctx context.Context, logger *zap.Logger, record jou
 	return write.Do(ctx, record, change)
 }
 
-// ReopenAuditFile opens the feed's file again, as after a rotation. If that fails, the previous file stays in use.
+// ReopenAuditFile opens the feed's file again, as after a rotation. See [auditfeed.File.Reopen].
 func (r *Runtime) ReopenAuditFile() error {
 	if r.auditFile == nil {
 		return nil
