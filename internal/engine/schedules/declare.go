@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -44,9 +45,10 @@ func (c Client) redeclare(ctx context.Context, id string, settings journal.Sched
 	if err != nil {
 		return journal.Schedule{}, err
 	}
-	return viewOf(c.Service.update(ctx, id, func(state *schedule.State, now time.Time) error {
+	state, err := c.Service.update(ctx, id, func(state *schedule.State, now time.Time) error {
 		bind(state)
 		state.Request = request
 		return state.Configure(settings, now)
-	}))
+	})
+	return c.changed(auditfeed.ScheduleReplaced, state, err)
 }

@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 func TestAuditFeed_NamesAForbiddenTool(t *testing.T) {
@@ -63,5 +64,15 @@ func TestAuditFeed_NamesAScheduleAndItsChanges(t *testing.T) {
 			"schedule.pause ann "+id+" agent root",
 			"schedule.resume ann "+id+" agent ann",
 			"schedule.delete ann "+id+" ann")
+	})
+}
+
+func TestAuditFeed_HasADeclarationOnlyIfItChangesItsSchedule(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		n := startAudited(t, psych.Options{}, nil)
+		for _, input := range []string{"Hi.", "Hi.", "Bye."} {
+			must(n.runtime.Schedules(harness.Acme).Declare(t.Context(), "daily", journal.ScheduleSettings{Spec: "agent", Input: input, Cron: "0 9 * * *"}))(t)
+		}
+		n.wantLines("schedule", "event", "schedule.create", "schedule.replace")
 	})
 }
