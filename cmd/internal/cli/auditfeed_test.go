@@ -78,7 +78,7 @@ func TestAuditFeed_HasARekeyAndANewSchedule(t *testing.T) {
 	runIn(t, dir, "run", "agent.yaml", "--input", "Hi.")
 	runIn(t, dir, "schedules", "create", "agent", "--input", "Hi.", "--cron", "0 9 * * *", "--scope", "local/ann")
 	runIn(t, dir, "rekey")
-	wantAuditLines(t, filepath.Join(dir, "audit.log"), "run.start", "run.end", "schedule.create", "admin key.rekey.started", "admin key.rekey")
+	wantAuditLines(t, filepath.Join(dir, "audit.log"), "run.start", "run.end", "schedule.create ann", "admin key.rekey.started", "admin key.rekey")
 }
 
 func TestAuditFeed_KeepsOutOfACommandsResults(t *testing.T) {
