@@ -77,6 +77,9 @@ func (a *API) readiness(ctx context.Context, h *health, checks func(context.Cont
 	if a.lacksWorker() {
 		h.latest.Warnings = []string{noWorkerWarning}
 	}
+	if warning := a.engine.ContentKeyWarning(); warning != "" {
+		h.latest.Warnings = append(h.latest.Warnings, warning)
+	}
 	// A process whose audit feed fails still serves reads and chats, so the check for load balancers only warns.
 	if err := a.audit.Err(); err != nil && h == &a.healthWithoutModel {
 		h.latest.Warnings = append(h.latest.Warnings, err.Error())

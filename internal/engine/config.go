@@ -81,6 +81,9 @@ type Config struct {
 	// OnlyInspects is set by a command that starts no Runs, such as "runtime tools". Its memory store is not the store of the
 	// deployment's Runs, so the runtime does not report that this store cannot enforce a tenant's policy.
 	OnlyInspects bool
+	// ContentKeys, if set, returns the content keys with which the process would start now, which may be an empty list but not nil.
+	// Otherwise those are the keys with which the store was opened.
+	ContentKeys func() ([]secret.Text, error)
 	// AtTerminal is as in run.Deps.
 	AtTerminal bool
 	// FromFile is as in egress.Options.

@@ -21,7 +21,7 @@ func (e *Engine) refusal() error {
 	case e.draining.Load():
 		return errDraining
 	default:
-		return e.fenced()
+		return cmp.Or(e.fenced(), e.keyWatch.refusal())
 	}
 }
 

@@ -25,8 +25,10 @@ func (e *Engine) SetTenants(tenants map[string]policy.Tenant) error {
 	return e.replacePolicy(tenants, e.approvals.Load().Source(), e.egressPolicy)
 }
 
-// Reload is like [Engine.SetTenants], but also replaces the approval rules and the egress policy.
+// Reload is like [Engine.SetTenants], but also replaces the approval rules and the egress policy. It has the content key
+// checked too.
 func (e *Engine) Reload(tenants map[string]policy.Tenant, approvals approval.Rules, out egress.Policy) error {
+	e.keyWatch.request()
 	e.reloading.Lock()
 	defer e.reloading.Unlock()
 	return e.replacePolicy(tenants, approvals, out)

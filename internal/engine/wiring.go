@@ -110,7 +110,7 @@ func (e *Engine) wrapStore() (err error) {
 	if !e.Store.Durable() {
 		return nil
 	}
-	guarding := failover.Options{Audit: e.Features.Admin, Owner: e.owner, Logger: e.Logger}
+	guarding := failover.Options{Audit: e.Features.Admin, Owner: e.owner, Logger: e.Logger, OnChange: e.keyWatch.request}
 	if e.durable, err = runtimestore.New(e.Store, e.wake, e.unknownOutcomes().BeforeAppend, guarding); err != nil {
 		return err
 	}

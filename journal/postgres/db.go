@@ -18,7 +18,11 @@ import (
 type features = sqljournal.Store
 
 // adapter implements [sqljournal.DB].
-type adapter struct{ reading, writing *pgdatabase.Database }
+type adapter struct {
+	reading, writing *pgdatabase.Database
+	// features is the store whose data key each write verifies.
+	features *features
+}
 
 func (adapter) Dialect() sqljournal.Dialect { return sqljournal.Postgres }
 
@@ -35,16 +39,34 @@ func (a adapter) Write(ctx context.Context, write func(context.Context, sqljourn
 	var s session
 	return s.result(a.writing.Write(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		s = session{conn: tx}
-		s.returned = write(ctx, &s)
+		if s.returned = sqljournal.VerifyDataKey(ctx, a.features, &s); s.returned == nil {
+			s.returned = write(ctx, &s)
+		}
 		return s.returned
 	}))
 }
 
 // WriteBatch implements [sqljournal.BatchWriter]. The statements of a batch form one implicit transaction.
 func (a adapter) WriteBatch(ctx context.Context, queries []sqljournal.Query) error {
+	err := a.sendBatch(ctx, queries)
+	if !hasFailedGuard(err) {
+		return err
+	}
+	// The row of the data key has changed, usually because of a rotation.
+	err = a.Read(ctx, func(ctx context.Context, q sqljournal.Querier) error {
+		return sqljournal.VerifyDataKey(ctx, a.features, q)
+	})
+	if err != nil {
+		return err
+	}
+	return a.sendBatch(ctx, queries)
+}
+
+func (a adapter) sendBatch(ctx context.Context, queries []sqljournal.Query) error {
 	var s session
 	return s.result(a.writing.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
 		batch := a.writing.Batch()
+		statements(sqljournal.DataKeyGuard(a.features)).queue(batch)
 		for _, query := range queries {
 			queued := batch.Queue(query.SQL, query.Args...)
 			if query.Each != nil {

@@ -29,12 +29,15 @@ func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
 }
 
 // loadServer queries the server's ID if it is unknown or an append expects another one. It clears the caches, which
-// may describe rows that only the previous server had.
+// may describe rows that only the previous server had, and verifies that the server has an encrypted store's data key.
 func (w *writer) loadServer(ctx context.Context, appends []*groupcommit.Append) error {
 	if w.server != 0 && !slices.ContainsFunc(appends, w.isForOtherServer) {
 		return nil
 	}
 	w.clearCaches()
+	if err := sqljournal.VerifyDataKey(ctx, w.features, &session{conn: w.database.Pool()}); err != nil {
+		return err
+	}
 	return w.database.Pool().QueryRow(ctx, `SELECT `+pgdatabase.ServerID).Scan(&w.server)
 }
 
@@ -42,8 +45,9 @@ func (w *writer) isForOtherServer(pending *groupcommit.Append) bool {
 	return pending.Server != 0 && pending.Server != w.server
 }
 
-// isOtherServer reports whether addRecords or findSeqs has failed because it ran on another server.
-func isOtherServer(err error) bool {
+// hasFailedGuard reports whether addRecords or findSeqs has failed because it ran on another server, or whether
+// [sqljournal.DataKeyGuard] has failed.
+func hasFailedGuard(err error) bool {
 	const divisionByZero = "22012"
 	response, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && response.Code == divisionByZero

@@ -18,6 +18,8 @@ type features = sqljournal.Store
 // database implements [sqljournal.DB].
 type database struct {
 	file *sqlitefile.File
+	// guarded, if not nil, is the store whose data key each write verifies.
+	guarded *features
 }
 
 func (database) Dialect() sqljournal.Dialect { return sqljournal.SQLite }
@@ -35,7 +37,9 @@ func (d database) Write(ctx context.Context, write func(context.Context, sqljour
 	var s session
 	return s.result(d.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		s = session{conn: &cachedTx{tx: tx}}
-		s.returned = write(ctx, &s)
+		if s.returned = sqljournal.VerifyDataKey(ctx, d.guarded, &s); s.returned == nil {
+			s.returned = write(ctx, &s)
+		}
 		if s.returned == nil {
 			connshare.AcceptWrite(ctx)
 		}

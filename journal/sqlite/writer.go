@@ -63,7 +63,7 @@ type writer struct {
 
 func newWriter(file *sqlitefile.File, features *features) *writer {
 	return &writer{
-		database:  database{file},
+		database:  database{file: file},
 		features:  features,
 		runs:      map[string]cachedRun{},
 		documents: map[string]bool{},
@@ -97,6 +97,9 @@ func (w *writer) try(appends []*groupcommit.Append) (refused []error, err error)
 	again := false
 	err = w.file.WriteBulk(ctx, func(ctx context.Context, raw *sql.Tx) error {
 		tx := &session{conn: &cachedTx{tx: raw}}
+		if err := sqljournal.VerifyDataKey(ctx, w.features, tx); err != nil {
+			return err
+		}
 		deletions := w.deletions
 		if err := tx.Query(ctx, sqljournal.Into(&w.deletions), `SELECT deletions FROM journal_schema`); err != nil {
 			return err

@@ -3,12 +3,14 @@ package deployment
 import (
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -18,16 +20,39 @@ func (d *Deployment) contentKeys() (keys []secret.Text, _ error) {
 		return nil, nil
 	}
 	for _, name := range append([]string{d.Config.Secrets.ContentKey}, d.Config.Secrets.FormerContentKeys...) {
-		key, err := d.processSecret(name)
-		if err == nil {
-			err = sqljournal.CheckKeys([]secret.Text{key})
-		}
+		key, err := d.contentKey(name, func(key secret.Text) error { return sqljournal.CheckKeys([]secret.Text{key}) })
 		if err != nil {
-			return nil, d.Errorf("the content key %s cannot be used: %v", secretname.Quote(name), err)
+			return nil, err
 		}
 		keys = append(keys, key)
 	}
 	return keys, nil
+}
+
+// contentKey returns the value of a secret, if that passes check.
+func (d *Deployment) contentKey(name string, check func(secret.Text) error) (secret.Text, error) {
+	key, err := d.processSecret(name)
+	if err == nil {
+		err = check(key)
+	}
+	if err != nil {
+		return secret.Text{}, d.Errorf("the content key %s cannot be used: %v", secretname.Quote(name), err)
+	}
+	return key, nil
+}
+
+// nextContentKeys returns the content keys with which the process would start now. The result is never nil. A rotation needs no
+// reload, so this reads the configuration again, and uses the running one only if that fails or names another store.
+func (d *Deployment) nextContentKeys() ([]secret.Text, error) {
+	next := &Deployment{file: d.file, Config: d.Config}
+	if info, err := os.Stat(d.file); err == nil && info.Mode().IsRegular() { // a pipe cannot be read twice
+		if changed, err := config.Load(d.file); err == nil && changed.Store == d.Config.Store {
+			next.Config = changed
+		}
+	}
+	next.createResolvers(secret.Text{})
+	keys, err := next.contentKeys()
+	return append([]secret.Text{}, keys...), err
 }
 
 // CheckContentKey fails if a configured content key is missing or too short.
@@ -38,7 +63,7 @@ func (d *Deployment) CheckContentKey() error {
 
 // RekeyContent encrypts the journal's plain rows, and moves it to the current content key. It returns the number of
 // those rows, and whether the journal was still being converted. A content key must be configured.
-func (d *Deployment) RekeyContent(ctx context.Context) (converted int, wasConverting bool, _ error) {
+func (d *Deployment) RekeyContent(ctx context.Context, progress func(converted int)) (converted int, wasConverting bool, _ error) {
 	store, err := openForWriting(ctx, d.KnownRecords)
 	if err != nil {
 		return 0, false, err
@@ -46,7 +71,7 @@ func (d *Deployment) RekeyContent(ctx context.Context) (converted int, wasConver
 	defer func() { _ = store.Close() }()
 	encrypter := storeext.InternalOf(store).(storeext.Encrypter)
 	wasConverting = encrypter.Encryption().Converting
-	converted, err = encrypter.Rekey(ctx)
+	converted, err = encrypter.RekeyWithProgress(ctx, progress)
 	return converted, wasConverting, err
 }
 
@@ -74,7 +99,7 @@ func (d *Deployment) ContentKeyWarnings(ctx context.Context) (warnings []string,
 }
 
 // TryContentKey returns the error with which a process would not start because of its content key: the key is missing or
-// too short, or the journal needs another. It ignores the journal's other failures.
+// too short, the journal needs another, or a journal without a key would reject it. It ignores the journal's other failures.
 func (d *Deployment) TryContentKey(ctx context.Context) error {
 	if err := d.CheckContentKey(); err != nil {
 		return err
@@ -85,8 +110,14 @@ func (d *Deployment) TryContentKey(ctx context.Context) error {
 	if errors.Is(err, sqljournal.ErrUnusableKey) {
 		return err
 	}
+	awaitsKey := errors.Is(err, os.ErrNotExist) || isEmpty(err)
 	if err == nil {
+		awaitsKey = !storeext.EncryptionOf(storeext.InternalOf(store)).On
 		_ = store.Close()
+	}
+	if name := d.Config.Secrets.ContentKey; awaitsKey && name != "" {
+		_, err := d.contentKey(name, sqljournal.CheckNewKey)
+		return err
 	}
 	return nil
 }

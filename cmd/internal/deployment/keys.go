@@ -71,8 +71,8 @@ func (d *Deployment) DescribeKeys(ctx context.Context) string {
 }
 
 // Rekey encrypts the stored secrets and token records with the current key. It returns how many it has rewritten, and
-// the counts afterwards.
-func (d *Deployment) Rekey(ctx context.Context, logger *zap.Logger) (rewritten int, counts rekey.Counts, err error) {
+// the counts afterwards. It reads each value twice, and calls progress each time.
+func (d *Deployment) Rekey(ctx context.Context, logger *zap.Logger, progress func(checks int)) (rewritten int, counts rekey.Counts, err error) {
 	if d.Config.Secrets.TokenKey == "" {
 		return 0, counts, d.Errorf("there is no key to encrypt with; set secrets.token_key or secrets.content_key")
 	}
@@ -82,6 +82,11 @@ func (d *Deployment) Rekey(ctx context.Context, logger *zap.Logger) (rewritten i
 	}
 	defer finish()
 	err = d.withEncrypted(ctx, feed, func(stores rekey.Stores) (err error) {
+		checks := 0
+		stores.Progress = func() {
+			checks++
+			progress(checks)
+		}
 		if rewritten, err = stores.Rewrite(ctx, logger); err == nil {
 			counts, err = stores.Count(ctx)
 		}
@@ -98,8 +103,13 @@ func KeyWarnings(counts rekey.Counts) (warnings []string) {
 			"before you remove it, run: runtime rekey", counts.Former, total))
 	}
 	if counts.Missing > 0 {
-		warnings = append(warnings, fmt.Sprintf("no configured key decrypts %d of %d stored secrets and token records; "+
-			"add the key that encrypted them to secrets.former_token_keys, or else write those secrets and authorize those servers again", counts.Missing, total))
+		places := strings.Join(counts.FirstMissing, ", ")
+		if counts.Missing > len(counts.FirstMissing) {
+			places += ", and others"
+		}
+		warnings = append(warnings, fmt.Sprintf("no configured key decrypts %d of %d stored secrets and token records (%s); "+
+			"add the key that encrypted them to secrets.former_token_keys, or else write those secrets and authorize those servers again",
+			counts.Missing, total, places))
 	}
 	return warnings
 }

@@ -46,7 +46,7 @@ func retireKey(s *site, store, tokenStore string) {
 
 	s.useKeys("new-key")
 	expect("runtime doctor || true", `review +token key +warning: no configured key decrypts [2-9] of [2-9] `)
-	expect("! runtime rekey 2>&1", `(?s)encrypted 0 values.*add the key that encrypted them`)
+	expect("! runtime rekey 2>&1", `(?s)encrypted 0 values.*the secret "acme-private" of "acme/.*the token record .*add the key that encrypted them`)
 
 	s.useKeys("new-key, former_token_keys: [token-key]")
 	host := newHost()

@@ -41,6 +41,9 @@ type findings struct {
 
 // runCheck finds and resolves the lost appends, and then lets the waiting appends continue.
 func (g *Guard) runCheck(ctx context.Context) {
+	if g.options.OnChange != nil {
+		g.options.OnChange()
+	}
 	g.inFlight.Wait() // from here on, only this goroutine changes the history
 	server, found, err := g.tryCheck(ctx)
 	for attempt := 1; err != nil; attempt++ {

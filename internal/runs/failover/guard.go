@@ -53,6 +53,8 @@ type Options struct {
 	// Owner identifies this process in the store.
 	Owner  string
 	Logger *zap.Logger
+	// OnChange, if set, is called when the server has restarted or been replaced. It must not block.
+	OnChange func()
 }
 
 // Guard detects the lost commits of the appends that pass through it. It is safe for concurrent use. Start, Stop and Lost accept a nil Guard.

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -36,6 +38,12 @@ type keyring struct {
 	dataKey secret.Text
 	// contentKeys starts with the current key.
 	contentKeys []seal.Key
+	// unfit is the result of [CheckNewKey] for the current key.
+	unfit error
+	// verified is the last stored row that was found to hold dataKey. It is nil until an encrypted store has been unlocked.
+	verified atomic.Pointer[[]byte]
+	// isLost means that the stored row did not hold dataKey when it was last read.
+	isLost atomic.Bool
 }
 
 const (
@@ -64,16 +72,38 @@ func CheckKeys(keys []secret.Text) error {
 	return nil
 }
 
+// CheckNewKey fails for a content key that may open a store, but must not become a store's key. A YAML block keeps the line break
+// after a key, and a reference to a file drops it. So a key with white space would stop fitting when an operator moves it.
+func CheckNewKey(key secret.Text) error {
+	if strings.TrimSpace(key.Reveal()) != key.Reveal() {
+		return unusable("the content key starts or ends with white space, such as the line break of a YAML block or a file; remove that")
+	}
+	return CheckKeys([]secret.Text{key})
+}
+
+func deriveContentKeys(keys []secret.Text) ([]seal.Key, error) {
+	return seal.DeriveAll(keys, "psych-go data key 1")
+}
+
 // Unlock makes s encrypt its content, if it has a content key. It fails if s is encrypted and none of the keys fits.
 // Call it before s is used.
-func Unlock(ctx context.Context, s *Store, opening Opening) (err error) {
+func Unlock(ctx context.Context, s *Store, opening Opening) error {
+	if err := s.unlock(ctx, opening); err != nil || s.sealing == nil {
+		return err
+	}
+	_, err := internal{s}.OpensWith(ctx, nil) // from now on, each write verifies the data key
+	return err
+}
+
+func (s *Store) unlock(ctx context.Context, opening Opening) (err error) {
 	if len(opening.Keys) == 0 {
 		if opening.IsMarked {
-			return unusable("the store is encrypted, and this process has no content key; set secrets.content_key, or call OpenEncrypted in Go")
+			return errNoKey
 		}
 		return nil
 	}
-	s.keys.contentKeys, err = seal.DeriveAll(opening.Keys, "psych-go data key 1")
+	s.keys.unfit = CheckNewKey(opening.Keys[0])
+	s.keys.contentKeys, err = deriveContentKeys(opening.Keys)
 	if err != nil {
 		return err
 	}
@@ -87,7 +117,7 @@ func Unlock(ctx context.Context, s *Store, opening Opening) (err error) {
 	case stored != nil:
 		return s.useKey(stored)
 	case opening.IsMarked:
-		return unusable("the store is encrypted, but its table notes has lost the row " + inventory.DataKey.Name() + "; restore that row from a backup")
+		return errNoKeyRow
 	default:
 		return nil
 	}
@@ -96,18 +126,37 @@ func Unlock(ctx context.Context, s *Store, opening Opening) (err error) {
 // ErrUnusableKey is the cause of the error for a store that does not open because of its content key.
 var ErrUnusableKey = errors.New("the content key cannot be used")
 
+var (
+	errNoKey    = unusable("the store is encrypted, and this process has no content key; set secrets.content_key, or call OpenEncrypted in Go")
+	errNoKeyRow = unusable("the store is encrypted, but its table notes has lost the row " + inventory.DataKey.Name() + "; restore that row from a backup")
+)
+
 func unusable(message string) error {
 	return failure.New(failure.KindSpecInvalid, message, ErrUnusableKey)
 }
 
+// queryKeyRow returns the value of the note [inventory.DataKey], or nil.
+func queryKeyRow(ctx context.Context, q Querier) (row []byte, err error) {
+	err = q.Query(ctx, Into(&row), selectNote, "", "", inventory.DataKey.Name(), int64(0))
+	return row, err
+}
+
 // queryKey returns the stored key, or nil.
 func queryKey(ctx context.Context, q Querier) (*storedKey, error) {
-	values, err := Collect(ctx, q, Value[[]byte], selectNote, "", "", inventory.DataKey.Name(), int64(0))
-	if len(values) == 0 {
+	row, err := queryKeyRow(ctx, q)
+	if err != nil {
 		return nil, err
 	}
+	return decodeKey(row)
+}
+
+// decodeKey returns nil for nil.
+func decodeKey(row []byte) (*storedKey, error) {
+	if row == nil {
+		return nil, nil
+	}
 	var stored storedKey
-	if json.Unmarshal(values[0], &stored) != nil {
+	if json.Unmarshal(row, &stored) != nil {
 		return nil, unusable("the row " + inventory.DataKey.Name() + " of the store's table notes is damaged; restore it from a backup")
 	}
 	return &stored, nil
@@ -121,22 +170,37 @@ func (s *Store) readKey(ctx context.Context) (stored *storedKey, err error) {
 	return stored, err
 }
 
+// open returns the data key and the index of the content key that decrypts it, which is -1 if none does.
+func (k *storedKey) open(contentKeys []seal.Key) (dataKey secret.Text, index int) {
+	for i, contentKey := range contentKeys {
+		if plain, fits := contentKey.Open(k.Key); fits {
+			return secret.NewText(string(plain)), i
+		}
+	}
+	return secret.Text{}, -1
+}
+
 // useKey decrypts the data key, and sets s.sealing.
 func (s *Store) useKey(stored *storedKey) (err error) {
-	for i, contentKey := range s.keys.contentKeys {
-		dataKey, fits := contentKey.Open(stored.Key)
-		if !fits {
-			continue
-		}
-		s.keys.dataKey = secret.NewText(string(dataKey))
-		s.needsFormerKey.Store(i > 0)
-		s.sealing, err = newSealing(s.keys.dataKey)
-		if err == nil {
-			s.sealing.converting.Store(!s.sealing.isConverted(stored))
-		}
+	dataKey, index := stored.open(s.keys.contentKeys)
+	if index < 0 {
+		return unusable("the store is encrypted with another content key; use that key, and during a rotation list it in secrets.former_content_keys")
+	}
+	s.keys.dataKey = dataKey
+	s.needsFormerKey.Store(index > 0)
+	if s.sealing, err = newSealing(dataKey); err != nil {
 		return err
 	}
-	return unusable("the store is encrypted with another content key; use that key, and during a rotation list it in secrets.former_content_keys")
+	s.sealing.converting.Store(!s.sealing.isConverted(stored))
+	return nil
+}
+
+// useNewKey is [Store.useKey] for a new data key, which it does not store.
+func (s *Store) useNewKey() error {
+	if s.keys.unfit != nil {
+		return s.keys.unfit
+	}
+	return s.useKey(&storedKey{Key: s.keys.contentKeys[0].Seal([]byte(rand.Text() + rand.Text()))})
 }
 
 func (k *Sealing) isConverted(stored *storedKey) bool {
@@ -144,15 +208,18 @@ func (k *Sealing) isConverted(stored *storedKey) bool {
 	return ok
 }
 
-// writeKey stores the data key, encrypted with the current content key.
-func (s *Store) writeKey(ctx context.Context, tx Tx, isConverted bool) error {
+// keyStatement returns the statement that stores the data key, encrypted with the current content key.
+func (s *Store) keyStatement(isConverted bool) Statement {
 	stored := storedKey{Key: s.keys.contentKeys[0].Seal([]byte(s.keys.dataKey.Reveal()))}
 	if isConverted {
 		stored.Converted = s.sealing.values.Seal(nil, "converted")
 	}
 	value, _ := json.Marshal(stored) // bytes always encode
-	_, err := tx.Exec(ctx, replaceNote, "", "", inventory.DataKey.Name(), value, int64(math.MaxInt64))
-	return err
+	return Statement{replaceNote, []any{"", "", inventory.DataKey.Name(), value, int64(math.MaxInt64)}}
+}
+
+func (s *Store) writeKey(ctx context.Context, tx Tx, isConverted bool) error {
+	return ExecAll(ctx, tx, []Statement{s.keyStatement(isConverted)})
 }
 
 // encrypt gives a store its data key, unless another process has just done so, and closes it to processes without one.
@@ -171,8 +238,7 @@ func (s *Store) encrypt(ctx context.Context) error {
 		if stored != nil {
 			return s.useKey(stored)
 		}
-		dataKey := []byte(rand.Text() + rand.Text())
-		if err := s.useKey(&storedKey{Key: s.keys.contentKeys[0].Seal(dataKey)}); err != nil {
+		if err := s.useNewKey(); err != nil {
 			return err
 		}
 		isUsed, err := hasContent(ctx, tx)
@@ -247,5 +313,10 @@ var _ storeext.Encrypter = internal{}
 
 // Encryption implements [storeext.Encrypter].
 func (s internal) Encryption() storeext.Encryption {
-	return storeext.Encryption{On: s.sealing != nil, Converting: s.sealing.isConverting(), FormerKey: s.needsFormerKey.Load()}
+	return storeext.Encryption{
+		On:          s.sealing != nil,
+		Converting:  s.sealing.isConverting(),
+		FormerKey:   s.needsFormerKey.Load(),
+		DataKeyLost: s.keys.isLost.Load(),
+	}
 }

@@ -23,14 +23,24 @@ const (
 // Other processes may use the store meanwhile. Rekey can be interrupted and called again. It fails for a store that was
 // opened without a key.
 func (s *Store) Rekey(ctx context.Context) (converted int, _ error) {
+	return internal{s}.RekeyWithProgress(ctx, func(int) {})
+}
+
+// RekeyWithProgress implements [storeext.Encrypter].
+func (s internal) RekeyWithProgress(ctx context.Context, progress func(converted int)) (converted int, _ error) {
 	if s.sealing == nil {
 		return 0, unusable("the store has no content key; open it with OpenEncrypted")
+	}
+	if s.needsFormerKey.Load() && s.keys.unfit != nil {
+		return 0, s.keys.unfit
 	}
 	// The store's triggers reject new plain rows, so one pass finds them all.
 	if s.sealing.isConverting() {
 		for _, column := range leadingColumns {
-			rows, err := s.convertTable(ctx, column)
-			converted += rows
+			err := s.convertTable(ctx, column, func(rows int) {
+				converted += rows
+				progress(converted)
+			})
 			if err != nil {
 				return converted, err
 			}
@@ -50,19 +60,20 @@ func (s *Store) Rekey(ctx context.Context) (converted int, _ error) {
 	return converted, s.ClearLog(ctx)
 }
 
-// convertTable converts the plain rows of a column's table, and returns their number.
-func (s *Store) convertTable(ctx context.Context, column *sealedColumn) (converted int, _ error) {
+// convertTable converts the plain rows of a column's table. After each step, it passes the number of that step's rows to count.
+func (s *Store) convertTable(ctx context.Context, column *sealedColumn, count func(rows int)) error {
 	for after := []any(nil); ; {
 		plain, last, err := s.plainRows(ctx, column, after)
 		if err != nil || last == nil {
-			return converted, err
+			return err
 		}
+		count(0)
 		for len(plain) > 0 {
 			rows, err := s.convertSome(ctx, column, plain)
 			if err != nil {
-				return converted, err
+				return err
 			}
-			converted += rows
+			count(rows)
 			plain = plain[rows:]
 		}
 		after = last

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"go.uber.org/zap"
 
@@ -16,7 +17,11 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-const pageSize = 100
+const (
+	pageSize = 100
+	// maxNamed limits [Counts.FirstMissing].
+	maxNamed = 10
+)
 
 // TokenStore is what both SQL token stores provide.
 type TokenStore interface {
@@ -31,13 +36,21 @@ type Stores struct {
 	Tokens TokenStore
 	// Keys starts with the current key. It may be empty.
 	Keys []secret.Text
+	// Progress, if set, is called for each value that is read.
+	Progress func()
 }
 
 // Counts divides values by the key that decrypts them: the current one, a former one, or none.
-type Counts struct{ Current, Former, Missing int }
+type Counts struct {
+	Current, Former, Missing int
+	// FirstMissing describes the places of the first values that no key decrypts.
+	FirstMissing []string
+}
 
 // value is one encrypted value.
 type value struct {
+	// place describes the value to an operator.
+	place    string
 	sealed   []byte
 	location []string
 	keys     []seal.Key
@@ -65,6 +78,9 @@ func (s Stores) Count(ctx context.Context) (counts Counts, _ error) {
 			counts.Former++
 		default:
 			counts.Missing++
+			if len(counts.FirstMissing) < maxNamed {
+				counts.FirstMissing = append(counts.FirstMissing, v.place)
+			}
 		}
 		return nil
 	})
@@ -90,7 +106,13 @@ func (s Stores) Rewrite(ctx context.Context, logger *zap.Logger) (rewritten int,
 }
 
 // each visits all values. Their replace functions need the replica.
-func (s Stores) each(ctx context.Context, replica *registry.Registry, visit func(value) error) error {
+func (s Stores) each(ctx context.Context, replica *registry.Registry, use func(value) error) error {
+	visit := func(v value) error {
+		if s.Progress != nil {
+			s.Progress()
+		}
+		return use(v)
+	}
 	if err := s.eachSecret(ctx, replica, visit); err != nil || s.Tokens == nil {
 		return err
 	}
@@ -99,7 +121,9 @@ func (s Stores) each(ctx context.Context, replica *registry.Registry, visit func
 		return err
 	}
 	return tokenstore.Scan(ctx, s.Tokens, func(key tokenstore.Key, record tokenstore.Record) error {
-		return visit(value{record.Value, []string{key.Tenant, key.Principal, key.URL, key.Name}, keys, func(sealed []byte) error {
+		// The record's URL is encrypted too.
+		place := fmt.Sprintf("the token record %q of %q", key.Name, key.Tenant+"/"+key.Principal)
+		return visit(value{place, record.Value, []string{key.Tenant, key.Principal, key.URL, key.Name}, keys, func(sealed []byte) error {
 			return s.Tokens.Rewrite(ctx, key, tokenstore.Record{Value: sealed, Version: record.Version})
 		}})
 	})
@@ -122,7 +146,8 @@ func (s Stores) eachSecret(ctx context.Context, replica *registry.Registry, visi
 			}
 			entry := registry.Decode(resource)
 			replace := func(sealed []byte) error { return replaceSecret(ctx, replica, entry, sealed) }
-			if err := visit(value{entry.Secret.Sealed, registry.SecretLocation(entry.ResourceKey, entry.Secret.ByTenant), keys, replace}); err != nil {
+			place := fmt.Sprintf("the secret %q of %q", entry.Name, entry.Tenant+"/"+entry.Principal)
+			if err := visit(value{place, entry.Secret.Sealed, registry.SecretLocation(entry.ResourceKey, entry.Secret.ByTenant), keys, replace}); err != nil {
 				return err
 			}
 		}
