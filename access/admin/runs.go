@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// DeleteRun deletes a finished Run and writes an audit record. The caller must be an admin of the
+// DeleteRun deletes a finished or damaged Run and writes an audit record. The caller must be an admin of the
 // Run's tenant or of the platform, or the Run's owner if the tenant's policy permits that. The error
 // for an unfinished Run matches [journal.ErrUnfinished].
 func (c Client) DeleteRun(ctx context.Context, id string) error {

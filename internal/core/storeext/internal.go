@@ -40,6 +40,11 @@ type Internal interface {
 	AllSchedules(ctx context.Context, after string, limit int) ([]journal.StoredSchedule, error)
 	// PartSize returns the length of a stored image or file.
 	PartSize(ctx context.Context, digest string) (int, error)
+	// UnfinishedInTree returns the IDs of those Runs that have not finished, among a Run and its descendants in a SQL store.
+	UnfinishedInTree(ctx context.Context, runID string) ([]string, error)
+	// AbandonTree gives those Runs the status failed without a record, so that they can be deleted. It is for a tree that
+	// damage keeps from finishing. It fails with [*journal.NewerFormat] if a newer release has scheduled one of its Runs.
+	AbandonTree(ctx context.Context, runID string) error
 	// CollectGarbage deletes the documents that nothing references.
 	CollectGarbage(ctx context.Context) error
 	// ReleaseDraft deletes the skills and the definition that are held for a Version, unless a Run or a publication has it.
@@ -52,6 +57,9 @@ type Internal interface {
 	// AgreeOnNote stores a note unless its name has one, and returns the stored value. Callers use [Notes.AgreeOnNote].
 	AgreeOnNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) ([]byte, error)
 }
+
+// ErrDamaged is the cause of the error for a stored value that cannot be decrypted.
+var ErrDamaged = errors.New("the stored value is damaged")
 
 // Lease is a process's lease. Each renewal changes Until, whose unit depends on the database.
 type Lease struct {
@@ -92,6 +100,14 @@ func (NoInternal) AllSchedules(context.Context, string, int) ([]journal.StoredSc
 
 // PartSize fails.
 func (NoInternal) PartSize(context.Context, string) (int, error) { return 0, errors.ErrUnsupported }
+
+// UnfinishedInTree returns none.
+func (NoInternal) UnfinishedInTree(context.Context, string) ([]string, error) { return nil, nil }
+
+// AbandonTree fails.
+func (NoInternal) AbandonTree(context.Context, string) error {
+	return Unsupported("deleting a damaged Run")
+}
 
 // CollectGarbage does nothing.
 func (NoInternal) CollectGarbage(context.Context) error { return nil }

@@ -131,9 +131,8 @@ func (s *callSummary) read(ctx context.Context, id string, isRoot bool) error {
 // isUnreadable reports whether err means that a record is corrupt or was written by a newer release, so that a retry
 // would not help.
 func isUnreadable(err error) bool {
-	_, isCorrupt := errors.AsType[*journal.Contradiction](err)
 	_, isNewer := errors.AsType[*journal.NewerFormat](err)
-	return isCorrupt || isNewer
+	return IsDamage(err) || isNewer
 }
 
 // approverOf names who made a decision on a Run of the given tenant.

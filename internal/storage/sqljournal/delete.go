@@ -24,7 +24,7 @@ const descendantOfRun = `other.run_id > runs.run_id || '-' AND other.run_id < ru
 // makes it search the index for each Run.
 func runsWithDescendants(d Dialect) string {
 	return ` FROM psych_journal.runs CROSS JOIN ` + d.Pick(`psych_journal.runs AS other ON `+descendantOfRun,
-		`LATERAL (SELECT id, status, format FROM psych_journal.runs AS other WHERE `+descendantOfRun+` OFFSET 0) AS other`)
+		`LATERAL (SELECT id, run_id, status, format FROM psych_journal.runs AS other WHERE `+descendantOfRun+` OFFSET 0) AS other`)
 }
 
 // DeleteRun implements [journal.Deleter].
@@ -34,22 +34,19 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err er
 	}
 	var queued []string
 	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
-		ids, err := Collect(ctx, tx, func(row Row) (id int64, err error) {
-			var status journal.Status
-			var format int
-			switch err := row.Scan(&id, (*string)(&status), &format); {
-			case err != nil:
-				return 0, err
-			case !status.Ended():
-				return 0, journal.ErrUnfinished
-			case format > journalformat.Current:
-				return 0, &journal.NewerFormat{RunID: runID, Format: format, Supported: journalformat.Current}
-			}
-			return id, nil
-		}, `SELECT id, status, format FROM psych_journal.runs WHERE run_id = $1 UNION ALL
-			SELECT other.id, other.status, other.format`+runsWithDescendants(s.db.Dialect())+` WHERE runs.run_id = $1`, runID)
-		if len(ids) == 0 || err != nil {
+		tree, err := s.queryTree(ctx, tx, runID)
+		if len(tree) == 0 {
 			return err
+		}
+		ids := make([]int64, len(tree))
+		for i, member := range tree {
+			switch {
+			case !member.status.Ended():
+				return journal.ErrUnfinished
+			case member.format > journalformat.Current:
+				return &journal.NewerFormat{RunID: runID, Format: member.format, Supported: journalformat.Current}
+			}
+			ids[i] = member.id
 		}
 		found = true
 		queued, err = s.removeRuns(ctx, tx, ids)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -77,7 +78,7 @@ func (c *sealedColumn) isExempt(row string) string {
 
 func (c *sealedColumn) damaged(problem string) error {
 	return failure.New(failure.KindInternal, "a value in the store's column "+c.table+"."+c.name+" "+problem+
-		", so it was damaged or written without the content key; delete it, or restore a backup", nil)
+		", so it was damaged or written without the content key; delete it, or restore a backup", storeext.ErrDamaged)
 }
 
 // SealRecord returns the stored form of a record's body, which may be compressed.
@@ -128,13 +129,23 @@ func (k *Sealing) NoteName(name string) string {
 	}
 	last := strings.LastIndexByte(name, '/') + 1
 	switch {
-	case strings.HasPrefix(name[last:], keyedMark):
+	case !hasKeyedName(name), strings.HasPrefix(name[last:], keyedMark):
 		return name
 	case strings.HasPrefix(name, inventory.ScaledImage.Name("")):
 		return inventory.ScaledImage.Name(k.keyed("note", name))
-	case strings.HasPrefix(name, inventory.LostWrite.Name("")), strings.HasPrefix(name, inventory.ClientUnknown.Name("")):
-		return name[:last] + k.keyed("note", name)
 	default:
-		return name
+		return name[:last] + k.keyed("note", name)
 	}
 }
+
+// hasKeyedName reports whether a note is of a kind whose names [Sealing.NoteName] keys.
+func hasKeyedName(name string) bool {
+	for _, prefix := range keyedNotePrefixes {
+		if strings.HasPrefix(name, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+var keyedNotePrefixes = []string{inventory.ScaledImage.Name(""), inventory.LostWrite.Name(""), inventory.ClientUnknown.Name("")}

@@ -159,6 +159,9 @@ func (p pass) cancel(ctx context.Context, runs []journal.Summary) (failed error)
 			aborted++
 			err = runstore.AbortOrphan(ctx, p.Store, run.RunID)
 		}
+		if runstore.IsDamage(err) { // the Run, or a sub-agent for which it waits, can never finish
+			err = p.Features.Internal.AbandonTree(ctx, run.RunID)
+		}
 		if err != nil && p.unfinished(ctx, run.RunID) {
 			failed = cmp.Or(failed, err)
 		}
