@@ -17,7 +17,8 @@ func (p *program) backupCommand() *cobra.Command {
 		Long: `Copy the SQLite journal and token store into a new or empty directory.
 
 Other processes may keep serving. Each copy is a consistent snapshot of one database. The
-stores are only read, and never migrated. For PostgreSQL, use pg_dump instead.
+stores are only read, and never migrated. For PostgreSQL, use pg_dump instead. If the
+configured content key does not open the copy, the command keeps it and exits with status 1.
 
 To restore, stop every process, move each database away together with its -wal and -shm
 files, and put the copy in its place. Then run runtime restored, which lists the work that
@@ -32,7 +33,11 @@ may have been done after the backup. See docs/guides/backup.md.`,
 			for _, file := range files {
 				fmt.Fprintf(p.out, "copied %s to %s\n", terminal.Printable(file.Source), terminal.Printable(file.Copy))
 			}
-			p.warn(warnings)
+			keyWarnings, err := d.CheckBackupKey(ctx, files)
+			p.warn(append(warnings, keyWarnings...))
+			if err != nil {
+				return &workError{err}
+			}
 			return nil
 		}),
 	})

@@ -33,18 +33,21 @@ command is interrupted, run it again to resume.
 Other users of this machine can see a password in the URL, so prefer PGPASSWORD or a
 PGPASSFILE. See docs/guides/postgresql.md.`,
 		Example: "  runtime copy --to postgres://psych@db.example.com/psych --config runtime.yaml",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 { // the usual error would quote the argument, which may be a URL with a password
-				return usageError("unexpected argument; usage: "+cmd.UseLine(), nil)
-			}
-			return nil
-		},
+		Args:    noArgumentsUnquoted,
 		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
 			return p.copyStores(ctx, d, destination)
 		}),
 	}
 	cmd.Flags().StringVar(&destination, "to", "", "copy into the PostgreSQL database at `URL`")
 	return p.configurable(cmd)
+}
+
+// noArgumentsUnquoted is like cobra.NoArgs, but does not quote the argument, which may be a URL with a password.
+func noArgumentsUnquoted(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return usageError("unexpected argument; usage: "+cmd.UseLine(), nil)
+	}
+	return nil
 }
 
 func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, destination string) error {
@@ -93,6 +96,10 @@ func (p *program) copyProgress() func(storecopy.Progress) {
 		}
 		phase = progress.Phase
 		printed = time.Now()
+		if phase == storecopy.PhaseIndexing {
+			p.note("%s: %d rows", phase, progress.Done)
+			return
+		}
 		p.note("%s: %d of %d rows", phase, progress.Done, progress.Total)
 	}
 }

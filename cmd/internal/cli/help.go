@@ -50,6 +50,7 @@ func (p *program) helpSections() []helpSection {
 			p.copyCommand(),
 			p.vacuumCommand(),
 			p.rekeyCommand(),
+			p.rewriteCommand(),
 		}},
 		{"About this program", []*cobra.Command{
 			p.versionCommand(),

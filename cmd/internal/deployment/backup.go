@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/storecopy"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
@@ -52,6 +53,27 @@ func (d *Deployment) Backup(ctx context.Context, dir string) (files []BackupFile
 		return nil, nil, invalid(warnings[0], nil)
 	default:
 		return nil, nil, err
+	}
+}
+
+// CheckBackupKey fails if the configured content key does not open the journal of a backup. A job that only makes backups need
+// not have the key, so a missing one is only a warning.
+func (d *Deployment) CheckBackupKey(ctx context.Context, files []BackupFile) (warnings []string, _ error) {
+	i := slices.IndexFunc(files, func(file BackupFile) bool { return file.isJournal })
+	if i < 0 {
+		return nil, nil
+	}
+	keys, keysErr := d.contentKeys()
+	switch {
+	case storecopy.TryKeys(ctx, files[i].Copy, keys) == nil:
+		return nil, nil
+	case keysErr != nil:
+		return []string{"cannot check that the content key opens the backup: " + keysErr.Error()}, nil
+	case keys == nil:
+		return []string{"the backup is encrypted, and the configuration has no secrets.content_key to open it"}, nil
+	default:
+		return nil, errors.New("the backup is complete, but the configured content key opens neither it nor the store, so the next start " +
+			"will fail; restore the key's value, or configure the key to which the store was rotated")
 	}
 }
 

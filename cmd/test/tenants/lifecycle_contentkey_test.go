@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -170,4 +171,102 @@ func expectRefusals(s *site) {
 	s.expectOutput(serve(), "encrypted with another content key")
 	s.useContentKeys("content_key: missing")
 	s.expectOutput(serve(), "the content key .*missing.* cannot be used")
+}
+
+func TestContentKey_MismatchIsReportedWhileServing(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.configure("sqlite:psych.db", "sqlite:psych.db", "")
+	setKey := func(value string) {
+		s.write("secrets.yaml", `"*": {"*": {token-key: a key of sixteen bytes, identity-key: another key of sixteen,
+  next: the second key for content, content: "`+value+`"}}`)
+	}
+	s.useContentKeys("content_key: content")
+	setKey(`the first key for content\n`)
+	s.expectOutput("! runtime doctor", "white space")
+	setKey("the first key for content")
+	n := s.serve(newHost(), "").ready()
+	token := n.onboard("acme", "{}")
+	reloadUntil := func(warns bool) {
+		check(t, n.process.Process.Signal(syscall.SIGHUP))
+		harness.Eventually(t, "the warning changes", func() bool {
+			return strings.Contains(n.want(200, "", "GET /readyz", "").Get("warnings").Raw, "content key does not open the store") == warns
+		})
+	}
+
+	setKey("a value that has replaced the key")
+	reloadUntil(true)
+	n.complete(token, "it keeps serving")
+	s.expectOutput("! runtime backup first; ls first", `(?s)content key opens neither it nor the store.*psych.db`)
+
+	// The process has started with neither of these settings.
+	setKey("the first key for content")
+	s.useContentKeys("content_key: next, former_content_keys: [content]")
+	s.shell("runtime rekey")
+	s.useContentKeys("content_key: next")
+	reloadUntil(false)
+	s.expectOutput("runtime backup second", `^copied \S+ to \S+\n$`)
+	s.useContentKeys("content_key: absent")
+	s.expectOutput("runtime backup third", `cannot check that the content key opens the backup`)
+}
+
+func TestContentKey_DamagedRunsAreDeletedAndErased(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.configure("sqlite:psych.db", "sqlite:psych.db", "approvals: {always: [plain__find]}")
+	s.useContentKeys("content_key: token-key")
+	n := s.serve(newHost(), "").ready()
+	token := n.onboard("acme", "{}")
+	var ids []string
+	for range 3 {
+		id := n.want(202, token, "POST /v1/runs", `{"spec":"agent","input":"Hi."}`).Get("run_id").Str
+		harness.Eventually(t, "the Run waits", func() bool { return n.want(200, token, "GET /v1/runs/"+id, "").Get("status").Str == "suspended" })
+		ids = append(ids, id)
+	}
+	n.want(409, token, "DELETE /v1/conversations/"+ids[1], "")
+	n.kill()
+	db := opened(sql.Open("sqlite", filepath.Join(s.dir, "psych.db")+"?_pragma=busy_timeout(60000)"))(t)
+	_, err := db.Exec(`UPDATE records SET body = substr(body, 1, 30) WHERE seq = 2`)
+	check(t, err)
+
+	n = s.serve(newHost(), "").ready()
+	n.want(404, "file", "DELETE /v1/runs/"+ids[0], "")
+	n.want(200, token, "DELETE /v1/runs/"+ids[0], "")
+	n.want(200, token, "DELETE /v1/conversations/"+ids[1], "")
+	if left := column(t, db, `SELECT run_id FROM runs`); len(left) != 1 || left[0] != ids[2] {
+		t.Fatalf("the store has %q, want %s", left, ids[2])
+	}
+	n.send("root", "POST /v1/tenants/acme/erase", "")
+	harness.Eventually(t, "the Run is erased", func() bool { return len(column(t, db, `SELECT run_id FROM runs`)) == 0 })
+}
+
+func TestContentKey_NothingIsAcceptedWithoutTheStoredDataKey(t *testing.T) {
+	testenv.Heavy(t, "waits for the next check of the key")
+	t.Parallel()
+	s := newSite(t)
+	url := postgrestest.Start(t).Database()
+	s.configure(url, url, "")
+	s.useContentKeys("content_key: token-key")
+	n := s.serve(newHost(), "").ready()
+	token := n.onboard("acme", "{}")
+	n.complete(token, "before")
+	db := opened(sql.Open("pgx", url+"?search_path=psych_journal"))(t)
+	rename := func(from, to string) {
+		_, err := db.Exec(`UPDATE notes SET name = $2 WHERE name = $1`, from, to)
+		check(t, err)
+	}
+
+	rename("data-key", "elsewhere")
+	for range 2 {
+		if refusal := n.want(503, token, "POST /v1/runs", `{"spec":"agent","input":"lost"}`).Raw; !strings.Contains(refusal, "data key") {
+			t.Errorf("the Run is rejected with %s", refusal)
+		}
+	}
+	n.eventually(503, "", "GET /readyz?exclude=model")
+	rename("elsewhere", "data-key")
+	check(t, n.process.Process.Signal(syscall.SIGHUP))
+	n.ready().complete(token, "after")
+	if runs := column(t, db, `SELECT run_id FROM runs`); len(runs) != 2 {
+		t.Errorf("the store has the Runs %q, want two", runs)
+	}
 }

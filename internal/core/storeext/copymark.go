@@ -11,7 +11,7 @@ const (
 	Unmarked CopyMark = 0
 	// MarkedAsBackup is the mark of a file that "runtime backup" has written. It spells "PSYB".
 	MarkedAsBackup CopyMark = 0x50535942
-	// MarkedAsCopied is the mark of a file that "runtime copy" has copied to PostgreSQL. It spells "PSYC".
+	// MarkedAsCopied is the mark of a file that "runtime copy" or "runtime rewrite" has copied. It spells "PSYC".
 	MarkedAsCopied CopyMark = 0x50535943
 )
 

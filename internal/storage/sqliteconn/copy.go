@@ -40,6 +40,9 @@ func Copy(ctx context.Context, source, target string) (err error) {
 // OpenReadOnly opens an existing database, and cannot change it.
 func OpenReadOnly(path string) (*sql.DB, error) { return openExisting(path, "ro") }
 
+// OpenReadWrite opens an existing database, and does not migrate it.
+func OpenReadWrite(path string) (*sql.DB, error) { return openExisting(path, "rw") }
+
 // openExisting opens a database without creating or migrating it. The mode is "ro" or "rw".
 func openExisting(path, mode string) (*sql.DB, error) {
 	path, err := filepath.Abs(path)

@@ -19,16 +19,22 @@ const StartColumns = `kind, conversation, client, preview, search_text, metadata
 
 // StartValues returns the values of [StartColumns], in that order, for the Run with the given first entry.
 func (k *Sealing) StartValues(runID string, started *journal.RunStarted) [6]string {
-	var metadata, searchText string
-	if len(started.Metadata) > 0 {
-		encoded, _ := json.Marshal(started.Metadata) // strings always encode
-		metadata = k.sealText(runMetadata, string(encoded), runID)
-	}
+	metadata := k.storedMetadata(runID, started)
+	var searchText string
 	if k == nil {
 		searchText = runindex.SearchText(started.Input)
 	}
 	preview := k.sealText(runPreview, runindex.Preview(started.Input), runID)
 	return [...]string{string(runindex.KindOf(started)), started.Conversation, runindex.Clean(started.Client), preview, searchText, metadata}
+}
+
+// storedMetadata returns the value of the column [runMetadata].
+func (k *Sealing) storedMetadata(runID string, started *journal.RunStarted) string {
+	if len(started.Metadata) == 0 {
+		return ""
+	}
+	encoded, _ := json.Marshal(started.Metadata) // strings always encode
+	return k.sealText(runMetadata, string(encoded), runID)
 }
 
 // Derived holds the statements that update everything which is derived from a group of appends: the search tables, the

@@ -50,6 +50,14 @@ func (k *Sealing) SealDocument(name string, body []byte) []byte {
 	return k.seal(documentBody, body, name)
 }
 
+// unsealDocument reverses [Sealing.SealDocument].
+func (k *Sealing) unsealDocument(name string, stored []byte) ([]byte, error) {
+	if strings.HasPrefix(name, skillPrefix) {
+		return stored, nil
+	}
+	return k.open(documentBody, stored, name)
+}
+
 // openDocument reverses [Sealing.SealDocument], and expands the body. It returns nil for nil, which stands for a body
 // that the query has omitted.
 func (k *Sealing) openDocument(name string, stored []byte) ([]byte, error) {

@@ -1,4 +1,5 @@
-// Package storecopy copies a journal and a token store from SQLite to PostgreSQL.
+// Package storecopy copies a journal and a token store from SQLite to PostgreSQL. [Rewrite] uses the same parts to copy
+// them within one system, under another data key.
 //
 // The inventory names the tables, and the databases themselves describe the columns, so a new table or column needs no
 // code here. A copy has four phases:
@@ -33,11 +34,14 @@ type Options struct {
 
 // Progress describes how far a phase has come.
 type Progress struct {
-	// Phase is "checking", "copying" or "verifying".
+	// Phase is [PhaseIndexing], "checking", "copying" or "verifying".
 	Phase string
 	// Done and Total count rows.
 	Done, Total int64
 }
+
+// PhaseIndexing is the first phase of a rewrite. It may read a row twice, so its progress has no total.
+const PhaseIndexing = "indexing"
 
 // Result describes a verified copy.
 type Result struct {
@@ -70,10 +74,12 @@ type copier struct {
 	from     *source
 	to       *target
 	progress Progress
+	// isRewrite means that the rows are converted, and that an attempt cannot use those of an earlier one.
+	isRewrite bool
 }
 
 func (c *copier) run(ctx context.Context) error {
-	if err := c.check(ctx); err != nil {
+	if err := c.sum(ctx, "checking", c.from); err != nil {
 		return err
 	}
 	copied, err := c.claim(ctx)
@@ -91,10 +97,10 @@ func (c *copier) run(ctx context.Context) error {
 	return c.finish(ctx)
 }
 
-// check reads every row of the source, and computes the checksums.
-func (c *copier) check(ctx context.Context) error {
-	c.startPhase("checking", 0)
-	for _, t := range c.from.tables {
+// sum reads every row of a database, and computes the checksums.
+func (c *copier) sum(ctx context.Context, phase string, database *source) error {
+	c.startPhase(phase, 0)
+	for _, t := range database.tables {
 		rows, err := t.read(ctx, 0)
 		if err != nil {
 			return err

@@ -52,8 +52,12 @@ func (c *copier) fence(ctx context.Context, tx pgx.Tx) error {
 	if !c.from.journal.isEncrypted {
 		return nil
 	}
-	for _, statement := range sqljournal.Fence(sqljournal.Postgres) {
-		if _, err := tx.Exec(ctx, statement.SQL); err != nil {
+	return execStatements(ctx, tx, sqljournal.Fence(sqljournal.Postgres))
+}
+
+func execStatements(ctx context.Context, tx pgx.Tx, statements []sqljournal.Statement) error {
+	for _, statement := range statements {
+		if _, err := tx.Exec(ctx, statement.SQL, statement.Args...); err != nil {
 			return err
 		}
 	}
@@ -79,13 +83,15 @@ func (c *copier) checksumOf(ctx context.Context, tx pgx.Tx, t *table) (stored ch
 	return stored, rows.Err()
 }
 
+// findSequence selects the name of the sequence of the table $1, or NULL.
+const findSequence = `SELECT max(pg_get_serial_sequence($1::text, attname)) FROM pg_attribute WHERE attrelid = $1::text::regclass AND attidentity <> ''`
+
 // setCounters makes the target's sequences continue where the source's counters are. The highest stored ID would not
 // do, because the ID of a deleted row must not be assigned again.
 func (c *copier) setCounters(ctx context.Context, tx pgx.Tx) error {
 	for _, t := range c.from.tables {
 		var sequence *string
-		const find = `SELECT max(pg_get_serial_sequence($1::text, attname)) FROM pg_attribute WHERE attrelid = $1::text::regclass AND attidentity <> ''`
-		if err := tx.QueryRow(ctx, find, t.target).Scan(&sequence); err != nil {
+		if err := tx.QueryRow(ctx, findSequence, t.target).Scan(&sequence); err != nil {
 			return err
 		}
 		if sequence == nil {

@@ -16,11 +16,13 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
+	"github.com/psych-systems/psych-go/secret"
 )
 
 // The schemas in PostgreSQL. The inventory also qualifies the names of SQLite's tables with them.
@@ -32,7 +34,7 @@ const (
 // tokenSchemaVersion is the only version of the token store's tables.
 const tokenSchemaVersion = 1
 
-// source is a snapshot of the SQLite stores.
+// source is a snapshot of the stores. Only a rewrite has one in PostgreSQL.
 type source struct {
 	// tokens is nil if there is no token store.
 	journal, tokens *file
@@ -59,12 +61,8 @@ func openSource(ctx context.Context, options Options) (_ *source, err error) {
 			return nil, err
 		}
 	}
-	alive, err := processes.Live(ctx, s.leases, func() { options.Note("waiting for the lease of a stopped process to expire") })
-	if err != nil {
+	if err := s.checkStopped(ctx, options.Note); err != nil {
 		return nil, err
-	}
-	if len(alive) > 0 {
-		return nil, interruption("%s is being served; stop every process that uses it, and run the command again", s.journal.path)
 	}
 	for _, f := range s.files() {
 		if err := f.startSnapshot(ctx); err != nil {
@@ -77,17 +75,29 @@ func openSource(ctx context.Context, options Options) (_ *source, err error) {
 	return s, nil
 }
 
+// checkStopped fails if a process serves the source.
+func (s *source) checkStopped(ctx context.Context, note func(string, ...any)) error {
+	alive, err := processes.Live(ctx, s.leases, func() { note("waiting for the lease of a stopped process to expire") })
+	if len(alive) > 0 {
+		return s.isServed()
+	}
+	return err
+}
+
+func (s *source) isServed() error {
+	return interruption("%s is being served; stop every process that uses it, and run the command again", s.journal.path)
+}
+
 // hasTokens reports whether there is a token store. One in the journal's file has no tables until a process has opened it.
 func (s *source) hasTokens(ctx context.Context, options Options) (bool, error) {
 	if options.Tokens != options.Journal {
 		return options.Tokens != "", nil
 	}
-	tables, err := s.journal.number(ctx, `SELECT count(*) FROM sqlite_schema WHERE name = 'token_schema'`)
-	return tables > 0, err
+	return s.journal.hasTable(ctx, "token_schema")
 }
 
 func (s *source) files() []*file {
-	return slices.DeleteFunc([]*file{s.journal, s.tokens}, func(f *file) bool { return f == nil })
+	return slices.DeleteFunc(slices.Compact([]*file{s.journal, s.tokens}), func(f *file) bool { return f == nil })
 }
 
 func (s *source) close() {
@@ -101,7 +111,7 @@ func (s *source) leases(ctx context.Context) (leases []storeext.Lease, err error
 		lease, err := sqljournal.ScanLease(rows)
 		leases = append(leases, lease)
 		return err
-	}, sqljournal.SelectLeases(sqljournal.SQLite))
+	}, sqljournal.SelectLeases(s.journal.dialect))
 	return leases, err
 }
 
@@ -169,6 +179,13 @@ func (s *source) fingerprint() string {
 
 // lastID returns the highest ID that a journal table has ever assigned, even if that row was deleted.
 func (s *source) lastID(ctx context.Context, table string) (int64, error) {
+	if s.journal.dialect == sqljournal.Postgres {
+		var sequence string
+		if err := s.journal.Query(ctx, sqljournal.Into(&sequence), findSequence, journalSchema+"."+table); err != nil {
+			return 0, err
+		}
+		return s.journal.lastOfSequence(ctx, sequence)
+	}
 	return s.journal.number(ctx, `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = ?`, table)
 }
 
@@ -176,6 +193,9 @@ func (s *source) lastID(ctx context.Context, table string) (int64, error) {
 func (s *source) lastTokenVersion(ctx context.Context) (int64, error) {
 	if s.tokens == nil {
 		return 0, nil
+	}
+	if s.tokens.dialect == sqljournal.Postgres {
+		return s.tokens.lastOfSequence(ctx, tokenCounter)
 	}
 	return s.tokens.number(ctx, `SELECT last FROM token_sequence`)
 }
@@ -198,15 +218,33 @@ func (s *source) endSnapshot(ctx context.Context) error {
 	return nil
 }
 
+// retire ends the snapshot of a rewrite, and marks the source so that no process repeats its pending work. It fails if the source
+// has changed.
+func (s *source) retire(ctx context.Context, note func(string, ...any)) error {
+	if s.journal.dialect == sqljournal.Postgres {
+		return s.retirePostgres(ctx, note)
+	}
+	if err := s.endSnapshot(ctx); err != nil {
+		return err
+	}
+	if err := sqliteconn.Mark(ctx, s.journal.path, storeext.MarkedAsCopied); err != nil {
+		note("cannot mark %s as copied (%v); move it away, because a process that serves it would repeat the new store's work", s.journal.path, err)
+	}
+	return ctx.Err()
+}
+
 // selectDataVersion returns a number that changes when another connection commits.
 const selectDataVersion = `PRAGMA data_version`
 
-// file is a read-only connection to a SQLite file.
+// file is a read-only connection to a SQLite file, or a connection to a PostgreSQL database.
 type file struct {
-	// path is absolute.
-	path string
-	db   *sql.DB
-	conn *sql.Conn
+	// path is absolute, or a URL without a password.
+	path    string
+	dialect sqljournal.Dialect
+	// server is nil for SQLite.
+	server *pgdatabase.Database
+	db     *sql.DB
+	conn   *sql.Conn
 	// dataVersion is the result of selectDataVersion in the snapshot.
 	dataVersion int64
 	// isEncrypted means that the store has a content key.
@@ -214,8 +252,20 @@ type file struct {
 }
 
 // openFile opens a store, and checks that the table versionTable holds the current schema version.
-func openFile(ctx context.Context, path, versionTable string, current int) (_ *file, err error) {
-	f := &file{}
+func openFile(ctx context.Context, path, versionTable string, current int) (*file, error) {
+	f, err := connectToFile(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.checkVersion(ctx, versionTable, current); err != nil {
+		f.close()
+		return nil, err
+	}
+	return f, nil
+}
+
+func connectToFile(ctx context.Context, path string) (_ *file, err error) {
+	f := &file{dialect: sqljournal.SQLite}
 	if f.path, err = filepath.Abs(path); err != nil {
 		return nil, err
 	}
@@ -229,20 +279,16 @@ func openFile(ctx context.Context, path, versionTable string, current int) (_ *f
 		_ = f.db.Close()
 		return nil, f.unreadable(err)
 	}
-	if err := f.checkVersion(ctx, versionTable, current); err != nil {
-		f.close()
-		return nil, err
-	}
 	return f, nil
 }
 
 func (f *file) checkVersion(ctx context.Context, versionTable string, current int) error {
-	tables, err := f.number(ctx, `SELECT count(*) FROM sqlite_schema WHERE name = ?`, versionTable)
+	hasTable, err := f.hasTable(ctx, versionTable)
 	if err != nil {
 		return err
 	}
 	var stored int64
-	if tables > 0 {
+	if hasTable {
 		if stored, err = f.number(ctx, `SELECT version FROM `+versionTable); err != nil {
 			return err
 		}
@@ -257,6 +303,25 @@ func (f *file) checkVersion(ctx context.Context, versionTable string, current in
 	default:
 		return nil
 	}
+}
+
+func (f *file) hasTable(ctx context.Context, name string) (bool, error) {
+	tables, err := f.number(ctx, f.dialect.Pick(`SELECT count(*) FROM sqlite_schema WHERE name = $1`, `SELECT count(to_regclass($1))`), name)
+	return tables > 0, err
+}
+
+// Query implements [sqljournal.Querier].
+func (f *file) Query(ctx context.Context, each func(sqljournal.Row) error, query string, args ...any) error {
+	return f.query(ctx, func(rows *sql.Rows) error { return each(rows) }, f.translate(query), args...)
+}
+
+// translate adapts a statement of package sqljournal to the file's dialect.
+func (f *file) translate(statement string) string {
+	return f.dialect.Pick(withoutSchema(statement), statement)
+}
+
+func withoutSchema(statement string) string {
+	return strings.ReplaceAll(statement, journalSchema+".", "")
 }
 
 func (f *file) startSnapshot(ctx context.Context) (err error) {
@@ -298,4 +363,18 @@ func (f *file) unreadable(err error) error {
 func (f *file) close() {
 	_ = f.conn.Close() // nothing was written
 	_ = f.db.Close()
+	if f.server != nil {
+		f.server.Close()
+	}
+}
+
+// TryKeys returns the error with which a SQLite journal would not open with the given content keys. It only reads the file, and
+// ignores all other errors.
+func TryKeys(ctx context.Context, path string, keys []secret.Text) error {
+	f, err := connectToFile(ctx, path)
+	if err != nil {
+		return nil //nolint:nilerr // that says nothing about the keys
+	}
+	defer f.close()
+	return sqljournal.TryKeys(ctx, f, keys)
 }

@@ -49,8 +49,12 @@ type table struct {
 	// name is the table's name in SQLite, and target its qualified name in PostgreSQL.
 	name, target string
 	columns      []column
-	// selection is the query for the rows to copy. Their order depends only on the table's content.
-	selection string
+	// from is the FROM clause and the rest of the query for the rows to copy. In SQLite, their order depends only on the
+	// table's content.
+	from string
+	// staysInSystem is set in a rewrite, whose target can store any value of the source. recoder converts its journal's rows.
+	staysInSystem bool
+	recoder       *sqljournal.Recoder
 	// rows counts those rows, and omitted the others.
 	rows, omitted int64
 	checksum      checksum
@@ -58,7 +62,7 @@ type table struct {
 
 type column struct {
 	name string
-	// kind is the declared type: INTEGER, REAL, TEXT or BLOB.
+	// kind is the declared type: INTEGER, REAL, TEXT or BLOB. In PostgreSQL, it is BLOB or "".
 	kind string
 	// isKey means that the column is part of the primary key.
 	isKey bool
@@ -92,7 +96,7 @@ func describeTable(ctx context.Context, f *file, name, target string) (*table, e
 	var order string
 	err = f.query(ctx, func(rows *sql.Rows) error { return rows.Scan(&order) }, `SELECT CASE WHEN wr
 		THEN (SELECT group_concat(name ORDER BY pk) FROM pragma_table_info(?1) WHERE pk > 0) ELSE 'rowid' END FROM pragma_table_list(?1)`, name)
-	t.selection = `SELECT ` + t.columnList() + from + ` ORDER BY ` + order
+	t.from = from + ` ORDER BY ` + order
 	return t, err
 }
 
@@ -118,26 +122,46 @@ type reader struct {
 	rows  *sql.Rows
 	// values is the current row. Each is nil, an int64, a float64, a string or a []byte.
 	values []any
-	err    error
+	// cells holds the same values, followed by those that the table's recoder needs.
+	cells sqljournal.Cells
+	err   error
 }
 
 // read starts to read the table after its first skip rows.
 func (t *table) read(ctx context.Context, skip int64) (*reader, error) {
-	rows, err := t.file.conn.QueryContext(ctx, t.selection+` LIMIT -1 OFFSET ?`, skip)
+	selected := []string{t.columnList()}
+	if t.recoder != nil {
+		selected = append(selected, sqljournal.RecodingContext(t.name)...)
+	}
+	query := `SELECT ` + strings.Join(selected, ", ") + t.from
+	if skip > 0 {
+		query += fmt.Sprintf(` LIMIT -1 OFFSET %d`, skip)
+	}
+	rows, err := t.file.conn.QueryContext(ctx, t.file.translate(query))
 	if err != nil {
 		return nil, t.file.unreadable(err)
 	}
-	return &reader{table: t, rows: rows, values: make([]any, len(t.columns))}, nil
+	cells := sqljournal.Cells{Columns: t.columnNames(), Values: make([]any, len(t.columns)+len(selected)-1)}
+	return &reader{table: t, rows: rows, cells: cells, values: cells.Values[:len(t.columns)]}, nil
 }
 
 // Next advances to the next row. It returns false at the end, and after an error, which close returns.
 func (r *reader) Next() bool {
+	for r.scan() {
+		if r.table.recoder == nil || r.table.recoder.Recode(r.table.name, r.cells) {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *reader) scan() bool {
 	if r.err != nil || !r.rows.Next() {
 		return false
 	}
-	pointers := make([]any, len(r.values))
-	for i := range r.values {
-		pointers[i] = &r.values[i]
+	pointers := make([]any, len(r.cells.Values))
+	for i := range pointers {
+		pointers[i] = &r.cells.Values[i]
 	}
 	if err := r.rows.Scan(pointers...); err != nil {
 		r.err = r.table.file.unreadable(err)
@@ -145,12 +169,13 @@ func (r *reader) Next() bool {
 	}
 	for i, c := range r.table.columns {
 		converted, problem := convert(r.values[i], c.kind)
-		if problem != "" {
+		if problem == "" {
+			r.values[i] = converted
+		} else if !r.table.staysInSystem {
 			r.err = rejection("cannot copy %s: the column %s of the table %s has %s, which PostgreSQL cannot store, in the row with %s; "+
 				"delete that data, or correct the value with sqlite3, and run the command again", r.table.file.path, c.name, r.table.name, problem, r.describeRow())
 			return false
 		}
-		r.values[i] = converted
 	}
 	return true
 }

@@ -25,7 +25,7 @@ const applicationName = "psych-copy"
 const (
 	stateTable  = journalSchema + ".unfinished_copy"
 	createState = `CREATE TABLE ` + stateTable + ` (
-		source TEXT NOT NULL, -- the path of the SQLite journal
+		source TEXT NOT NULL, -- the path of the journal, or its URL without a password
 		fingerprint TEXT NOT NULL, -- of the source's content
 		attempt TEXT NOT NULL, -- the only attempt that may write
 		copied BIGINT NOT NULL -- the number of inserted rows, over all tables
@@ -41,7 +41,7 @@ const (
 		ALTER TABLE SCHEMA_NAME.layout RENAME TO blocked_layout;
 		CREATE FUNCTION SCHEMA_NAME.require_copy() RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN
 			IF current_setting('application_name') <> '` + applicationName + `' THEN
-				RAISE 'it holds an unfinished copy of a SQLite store; to finish it, repeat the command runtime copy';
+				RAISE 'it holds an unfinished copy of a store; to finish it, repeat the command runtime copy or runtime rewrite';
 			END IF;
 			RETURN true;
 		END $$;
@@ -148,10 +148,18 @@ func (c *copier) claim(ctx context.Context) (copied int64, err error) {
 		if err != nil {
 			return err
 		}
-		_, err = tx.Exec(ctx, `INSERT INTO `+stateTable+` VALUES ($1, $2, $3, $4)`, c.from.journal.path, c.from.fingerprint(), c.to.attempt, copied)
+		_, err = tx.Exec(ctx, `INSERT INTO `+stateTable+` VALUES ($1, $2, $3, $4)`, c.from.journal.path, c.fingerprint(), c.to.attempt, copied)
 		return err
 	})
 	return copied, err
+}
+
+// fingerprint is equal for two attempts that write the same rows. Each attempt of a rewrite has its own data key.
+func (c *copier) fingerprint() string {
+	if c.isRewrite {
+		return c.to.attempt
+	}
+	return c.from.fingerprint()
 }
 
 // takeOver removes the state of an earlier attempt, and returns how many of its rows are still valid. A SQLite store has
@@ -162,8 +170,10 @@ func (c *copier) takeOver(ctx context.Context, tx pgx.Tx) (copied int64, err err
 	switch {
 	case err != nil:
 		return 0, err
-	case fingerprint == c.from.fingerprint():
+	case fingerprint == c.fingerprint():
 		return copied, nil
+	case path == c.from.journal.path && c.isRewrite:
+		return 0, nil
 	case path == c.from.journal.path:
 		c.Note("the source has changed since the unfinished copy, so the copy starts again")
 		return 0, nil

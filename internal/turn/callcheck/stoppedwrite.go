@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
@@ -57,7 +58,7 @@ func (o Outcomes) noteStoppedWrite(ctx context.Context, run *journal.State, call
 		note.Made = true
 		return o.storeNote(ctx, run, call, note)
 	}
-	name := lostWriteName(call.Started.Name, call.Started.Arguments)
+	name := inventory.LostWriteName(call.Started.Name, call.Started.Arguments)
 	stored, err := o.Notes.Note(ctx, run.Started.Scope, name)
 	if err != nil {
 		return err
