@@ -74,3 +74,16 @@ var ErrRevisionMayHang = errors.New("the server has never listed its tools in th
 
 // EmptyListEtag is the etag of a list in which the server has sent no tools: the SHA-256 hash of nothing.
 const EmptyListEtag = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+
+// ToolDeclarer is an optional interface of a connection's session.
+type ToolDeclarer interface {
+	// DeclaresTools reports whether the server has the capability tools. One that lacks it is not expected to list any later.
+	DeclaresTools() bool
+}
+
+// Hurried is an optional interface of a connection's session.
+type Hurried interface {
+	// WantListBy tells the session that a turn stops waiting for the tool list at a time. The session then omits the checks of
+	// the list that would make it late. It must not block.
+	WantListBy(time.Time)
+}

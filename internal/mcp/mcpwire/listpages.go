@@ -20,12 +20,15 @@ const (
 	allPages = -1
 	// uncomparedTTL is the longest TTL of a new list whose pages could not be compared, in milliseconds.
 	uncomparedTTL int64 = 5000
+	// deliveryTime is reserved for parsing a list, and for passing it to a turn that waits only briefly.
+	deliveryTime = 250 * time.Millisecond
 )
 
 // fetch returns all pages of the tool list. If the list changes between two pages, the server may reject the old cursor,
 // or the pages may not fit together. fetch then starts again, and finally settles for what it gets.
 func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Fault) {
 	for attempt := 1; ; attempt++ {
+		startedAt := time.Now()
 		l, fault := s.fetchPages(ctx, credential, allPages, attempt > 1)
 		isLast := attempt == maxFetches
 		switch {
@@ -39,11 +42,14 @@ func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Faul
 		case isLast:
 			l.cacheBriefly()
 			return l, nil
-		case !s.changedBetweenPages(ctx, credential, l):
+		case !s.changedBetweenPages(ctx, credential, l, time.Since(startedAt)):
 			return l, nil
 		}
 	}
 }
+
+// WantListBy implements [toolcall.Hurried].
+func (s *Session) WantListBy(by time.Time) { s.listWantedBy.Store(&by) }
 
 // isKnown reports whether l has the same pages as the session's last list, or as one that another session has compared.
 func (s *Session) isKnown(l *listing) bool {
@@ -65,14 +71,24 @@ func (l *listing) cacheBriefly() {
 //
 // Most cursors are offsets. If a tool is removed from a page that has been fetched, a tool of the next page moves up and is
 // never seen, and nothing in the responses shows that. So all pages but the last are fetched again and compared. That is
-// needed only for a new list, and not at each refresh.
-func (s *Session) changedBetweenPages(ctx context.Context, credential string, l *listing) bool {
+// needed only for a new list, and not at each refresh. took is how long the pages of l have taken.
+func (s *Session) changedBetweenPages(ctx context.Context, credential string, l *listing, took time.Duration) bool {
 	if l.spansSessions || l.repeatsTool() {
 		return true
 	}
 	// The list is probably right. So if the comparison fails or is slow, the list is used, and is not late.
 	if deadline, ok := ctx.Deadline(); ok {
 		limited, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+		ctx = limited
+	}
+	if by := s.listWantedBy.Load(); by != nil && time.Now().Before(*by) {
+		left := time.Until(*by) - deliveryTime
+		if expected := took - took/time.Duration(l.responses); expected >= left {
+			l.cacheBriefly()
+			return false
+		}
+		limited, cancel := context.WithTimeout(ctx, left)
 		defer cancel()
 		ctx = limited
 	}
