@@ -228,9 +228,10 @@ func (m *metrics) recorded(records []journal.Record, gateway bool) {
 func (m *metrics) countWait(wait journal.RetryScheduled) {
 	m.waits.WithLabelValues(known(dependencies, string(wait.Dependency))).Inc()
 	switch {
+	case wait.Dependency != journal.DependencyModel:
 	case wait.RateLimited:
 		m.modelWaits.WithLabelValues("rate_limit").Inc()
-	case wait.Dependency == journal.DependencyModel:
+	default:
 		m.modelWaits.WithLabelValues("outage").Inc()
 	}
 }

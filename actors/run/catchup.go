@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -16,7 +17,8 @@ import (
 // model is slow or the Run has much to read, and a server's restart must not fail the Run. Each outage may then last as long
 // as one at the Run's start could have.
 //
-// The Run makes a last attempt when the wait ends, so it uses a server that is back in time.
+// The Run makes a last attempt when the wait ends, so it uses a server that is back in time. A 429 is no outage: the server is up,
+// and many Runs have started together. It is waited out until the deadline.
 
 // catchUpWait returns how long one outage of a server may delay the Run. It returns false if only the deadline limits that.
 func (w *waiter) catchUpWait() (_ time.Duration, isLimited bool) {
@@ -35,9 +37,20 @@ func (w *waiter) catchUpEnd(now time.Time) (_ time.Time, isLimited bool) {
 	}
 	end := w.log.Started.CatchUpUntil
 	if w.log.Turn > 0 {
-		end = now.Add(wait - w.waitedForServers(now))
+		end = cmp.Or(w.serverDownSince, now).Add(wait)
 	}
 	return end, end.Before(w.deadline())
+}
+
+// observeOutage updates w.serverDownSince for a retry that was recorded at a time.
+func (w *waiter) observeOutage(retry journal.RetryScheduled, at time.Time) {
+	switch {
+	case retry.Dependency != journal.DependencyMCPServer:
+	case retry.RateLimited:
+		w.serverDownSince = time.Time{}
+	case w.serverDownSince.IsZero():
+		w.serverDownSince = at
+	}
 }
 
 // mayBeWriting reports whether an unfinished call may have had an effect that the journal does not show yet: it is a sub-agent, an
@@ -84,7 +97,7 @@ func (w *waiter) isLastAttempt(end time.Time) bool { return !w.lastRetry.RetryAt
 func (w *waiter) scheduleServerRetry(cause outage, now time.Time) (waits bool) {
 	end, isLimited := w.catchUpEnd(now)
 	isOurs := cause.dependency != journal.DependencyMCPServer || errors.Is(cause.err, messages.ErrOwnFault) || lacksCapacity(cause.err)
-	if !isLimited || isOurs {
+	if !isLimited || isOurs || cause.isServerRateLimit() {
 		w.scheduleRetry(cause, now)
 		return true
 	}
@@ -114,7 +127,11 @@ func (t *turnRunner) mustReachServer(index int, target *messages.Target) bool {
 		return false
 	}
 	isRetry := !t.waits.serverRetriesSince.IsZero()
-	if isRetry && (t.waits.lastRetry.Name == server.Name || t.waits.isLastAttempt(end)) {
+	last := t.waits.lastRetry
+	if isRetry && last.Name == server.Name {
+		return !last.RateLimited
+	}
+	if isRetry && !last.RateLimited && t.waits.isLastAttempt(end) {
 		return true
 	}
 	if t.log.Turn > 0 || target.GetSession() != "" {

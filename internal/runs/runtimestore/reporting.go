@@ -67,6 +67,10 @@ func (r *Reporting) logOutage(runID string, retry journal.RetryScheduled) {
 		kind = "rate limit"
 		message = "a Run waits for a model's rate limit"
 	}
+	if retry.RateLimited && retry.Dependency == journal.DependencyMCPServer {
+		kind = "rate limit of a server"
+		message = "a Run waits for a server's rate limit"
+	}
 	r.To.Log(kind, message, func() []zap.Field {
 		return []zap.Field{
 			r.tenantField(runID),

@@ -22,6 +22,7 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 	t.Parallel()
 	down := mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting")
 	busy := mcptest.TooMany("1")
+	notReady := mcptest.Status(http.StatusTooEarly, "text/plain", "starting") // unlike after a 503, a write is known not to have run
 	ofWrite := mcptest.CallOf("write")
 	const read, write, drop = "shop__read {}", "shop__write {}", "shop__drop {}"
 	const justInTime = 9900 * time.Millisecond
@@ -49,31 +50,34 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 		"just too late":       {outage: 12 * time.Second, failing: mcptest.Any, with: down, status: "failed"},
 		"a long outage":       {outage: time.Minute, failing: mcptest.Any, with: down, status: "failed"},
 		"a short one, cached": {outage: justInTime, failing: mcptest.Any, with: down, isCached: true, status: "completed", writes: 1},
-		"a long one, cached":  {outage: time.Minute, failing: mcptest.Any, with: busy, isCached: true, status: "failed"},
-		"a long rate limit":   {outage: time.Minute, failing: mcptest.Any, with: busy, status: "failed"},
+		"a long one, cached":  {outage: time.Minute, failing: mcptest.Any, with: down, isCached: true, status: "failed"},
+
+		"a long rate limit":           {outage: time.Minute, failing: mcptest.Any, with: busy, status: "completed", writes: 1},
+		"a long rate limit, cached":   {outage: time.Minute, failing: mcptest.Any, with: busy, isCached: true, status: "completed", writes: 1},
+		"a long rate limit at a call": {outage: time.Minute, failing: ofWrite, with: busy, status: "completed", writes: 1},
 
 		"a short one, with an open breaker": {
 			outage: justInTime, failing: mcptest.Any, with: down, isCached: true, isPolled: true, status: "completed", writes: 1,
 		},
 
-		"a short one at the first call": {outage: 8 * time.Second, failing: ofWrite, with: busy, status: "completed", writes: 1},
-		"a long one at the first call":  {outage: time.Minute, failing: ofWrite, with: busy, status: "failed"},
-		"a long one after a read":       {outage: time.Minute, failing: ofWrite, with: busy, steps: []string{read, write}, status: "failed"},
+		"a short one at the first call": {outage: 8 * time.Second, failing: ofWrite, with: notReady, status: "completed", writes: 1},
+		"a long one at the first call":  {outage: time.Minute, failing: ofWrite, with: notReady, status: "failed"},
+		"a long one after a read":       {outage: time.Minute, failing: ofWrite, with: notReady, steps: []string{read, write}, status: "failed"},
 		"a long one after a write": {
-			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{drop, write}, status: "completed", writes: 1,
+			outage: time.Minute, failing: ofWrite, with: notReady, steps: []string{drop, write}, status: "completed", writes: 1,
 		},
 
 		"a short one in a sub-agent":       {outage: justInTime, failing: mcptest.Any, with: down, byHelper: true, status: "completed", writes: 1},
 		"a long one in a sub-agent":        {outage: time.Minute, failing: mcptest.Any, with: down, byHelper: true, status: "completed"},
-		"a long one at a sub-agent's call": {outage: time.Minute, failing: ofWrite, with: busy, byHelper: true, status: "completed"},
+		"a long one at a sub-agent's call": {outage: time.Minute, failing: ofWrite, with: notReady, byHelper: true, status: "completed"},
 		"in a sub-agent, after its parent's write": {
-			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{drop, byHelper(write)}, status: "completed", writes: 1,
+			outage: time.Minute, failing: ofWrite, with: notReady, steps: []string{drop, byHelper(write)}, status: "completed", writes: 1,
 		},
 		"in a sub-agent, beside another's write": {
-			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{byHelper(drop), byHelper(write)}, together: true, status: "completed", writes: 1,
+			outage: time.Minute, failing: ofWrite, with: notReady, steps: []string{byHelper(drop), byHelper(write)}, together: true, status: "completed", writes: 1,
 		},
 		"after a sub-agent's write": {
-			outage: time.Minute, failing: ofWrite, with: busy, steps: []string{byHelper(drop), write}, status: "completed", writes: 1,
+			outage: time.Minute, failing: ofWrite, with: notReady, steps: []string{byHelper(drop), write}, status: "completed", writes: 1,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -135,7 +139,7 @@ func TestSchedule_IsNotPausedByRunsThatEndAtCatchUp(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		shop := harness.NewLedger(t)
-		shop.On(mcptest.CallOf("write"), mcptest.TooMany("1"))
+		shop.On(mcptest.CallOf("write"), mcptest.Status(http.StatusTooEarly, "text/plain", "starting"))
 		agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})
 		runtime := serveSchedules(t, agent)
 
@@ -177,6 +181,34 @@ func TestSchedule_RunsThatWaitForOneServerShareTheirDials(t *testing.T) {
 			t.Errorf("the server got %d requests, want about one dial a second", got)
 		}
 	})
+}
+
+func TestSchedule_RateLimitCausesNoListingAndNoFailure(t *testing.T) {
+	testenv.Gate(t, "takes seconds")
+	t.Parallel()
+	const count = 10
+	for _, isCached := range []bool{false, true} {
+		harness.Virtual(t, func(t testing.TB) {
+			shop := harness.NewLedger(t, mcptest.Cache(time.Hour, "private"), mcptest.WithoutListChanged())
+			agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})
+			runtime := serveSchedules(t, agent)
+			if isCached {
+				countTools(t, runtime, harness.Acme, agent, "")
+			}
+			before := len(shop.Requests("tools/list"))
+			shop.On(mcptest.Any, allowPerSecond(2))
+			for i := range count {
+				input := harness.Steps(fmt.Sprintf(`shop__write {"n":%d}`, i))
+				settings := journal.ScheduleSettings{Spec: "agent", Input: input, At: time.Now().Add(10 * time.Second), CatchUp: journal.MinCatchUp}
+				_, err := runtime.Schedules(harness.Acme).Create(t.Context(), settings)
+				check(t, err)
+			}
+			time.Sleep(2 * time.Minute)
+			if listings := len(shop.Requests("tools/list")) - before; listings != 1 || shop.Writes.Load() != count {
+				t.Errorf("with a cached list %t, the server got %d listings and %d writes", isCached, listings, shop.Writes.Load())
+			}
+		})
+	}
 }
 
 func TestSchedule_OutageFetchesNoListOfAnotherSession(t *testing.T) {
