@@ -33,7 +33,7 @@ func (m *unresolvedModel) Generate(_ context.Context, request model.Request, _ f
 	return harness.Say("Done."), nil
 }
 
-func TestMissingModelHost_FailsOnlyFirstTurnAtTerminal(t *testing.T) {
+func TestMissingModelHost_FailsOnlyAtTerminalIfItNeverResolved(t *testing.T) {
 	missing := &net.DNSError{IsNotFound: true}
 	for name, test := range map[string]struct {
 		lookup            *net.DNSError
@@ -43,6 +43,7 @@ func TestMissingModelHost_FailsOnlyFirstTurnAtTerminal(t *testing.T) {
 		"at a terminal":       {missing, 1, true, true},
 		"in a server":         {missing, 1, false, false},
 		"in a later turn":     {missing, 2, true, false},
+		"in a later Run":      {missing, 3, true, false},
 		"a temporary failure": {&net.DNSError{IsTemporary: true}, 1, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,11 +55,13 @@ func TestMissingModelHost_FailsOnlyFirstTurnAtTerminal(t *testing.T) {
 					built, err := engine.New(config)
 					return bridge.Runtime(built).(*psych.Runtime), err
 				})
-				run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, func(s *spec.Spec) { s.Files = true }), "go")
-				if err != nil {
-					t.Fatal(err)
+				var err error
+				for i := 0; i < 2 && err == nil; i++ {
+					var run *psych.Run
+					run, err = runtime.Start(t.Context(), harness.Acme, harness.Agent(t, func(s *spec.Spec) { s.Files = true }), "go")
+					check(t, err)
+					_, err = run.Wait(t.Context())
 				}
-				_, err = run.Wait(t.Context())
 				if _, failed := errors.AsType[*failure.ModelError](err); failed != test.fails || (err != nil && !failed) {
 					t.Errorf("got %v", err)
 				}
