@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -84,6 +85,10 @@ func (a *API) prepareError(w http.ResponseWriter, r *http.Request, err error) (s
 		if failure.KindOf(err) != failure.KindBusy { // the message may name the database
 			err = failure.New(failure.KindBusy, "the database is unavailable; try again later", err)
 		}
+	}
+	if statusOf(err) == http.StatusInternalServerError && errors.Is(context.Cause(r.Context()), context.Canceled) {
+		// A client that has closed only its sending side still reads the response.
+		err = unavailable("the request was cancelled, because the client has closed its side of the connection")
 	}
 	status = statusOf(err)
 	kind := failure.KindOf(err)
