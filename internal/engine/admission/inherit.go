@@ -139,6 +139,11 @@ func (a *Admitter) inheritConversation(ctx context.Context, c *Checked) (err err
 			return err
 		}
 	}
+	if runstore.AwaitEnd(ctx, a.Store, state.State) { // the user follows up right after Stop
+		if state, err = a.Load(ctx, c.Scope, c.inherited.conversation, state.RunID); err != nil {
+			return err
+		}
+	}
 	if state.Finished == nil {
 		return failure.New(failure.KindInvalidArguments, "cannot continue the conversation of run "+state.RunID+": it has not finished", errcode.RunUnfinished)
 	}

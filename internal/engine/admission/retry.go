@@ -42,6 +42,11 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 	if err := r.CheckContinues(id, state.Started); err != nil {
 		return Request{}, err
 	}
+	if runstore.AwaitEnd(ctx, a.Store, state.State) { // the user retries right after Stop
+		if state, err = runstore.LoadFollowed(ctx, a.Store, runlog.Roster{Of: id}, a.HistoryLimit); err != nil {
+			return Request{}, err
+		}
+	}
 	inherited, err := a.inheritanceOfRetry(ctx, state)
 	if err != nil {
 		return Request{}, err

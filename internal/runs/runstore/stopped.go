@@ -2,10 +2,12 @@ package runstore
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -14,6 +16,10 @@ import (
 // stoppedTimeout is how long after a cancellation the outcome of a server's write can be expected. It adds the time to cancel
 // a write that outlasts its grace, and to record that.
 const stoppedTimeout = toolcall.WriteGrace + 2*time.Second
+
+// maxFunctionWait limits the wait for the result of a stopped function, whose claim may last an hour. An HTTP request or the
+// check of a call must end within 30 seconds.
+const maxFunctionWait = 20 * time.Second
 
 // AwaitStoppedWrites waits for those calls of a list that a cancelled Run still has in flight at a server. It reports whether one of
 // them has got its outcome, so that the list is out of date.
@@ -28,16 +34,15 @@ func AwaitStoppedWrites(ctx context.Context, store journal.Store, list []journal
 	return changed
 }
 
-// AwaitStopped returns the outcome of a server's write. If there is none yet and the write's root Run has been cancelled, it waits
-// while the write may still finish; see [toolcall.WriteGrace]. It returns "" if it finds no outcome, or cannot read the Run.
+// AwaitStopped returns the outcome of a write. If there is none yet and the write's root Run has been cancelled, it waits
+// while the write may still finish; see [stopDeadline]. It returns "" if it finds no outcome, or cannot read the Run.
 func AwaitStopped(ctx context.Context, store journal.Store, call journal.EarlierCall) journal.Outcome {
 	rootID, _, _ := strings.Cut(call.RunID, childSeparator)
 	root, err := Summarize(ctx, store, rootID)
 	if err != nil {
 		return ""
 	}
-	// The cancellation's time is zero if there is none. It may also come from a node whose clock is ahead.
-	deadline := time.Now().Add(min(time.Until(root.CancelledAt.Add(stoppedTimeout)), stoppedTimeout))
+	deadline := stopDeadline(root)
 	finder := outcomeFinder{call: call}
 	for attempt := 1; ; attempt++ {
 		outcome, err := finder.readOn(ctx, store)
@@ -48,6 +53,66 @@ func AwaitStopped(ctx context.Context, store journal.Store, call journal.Earlier
 			return ""
 		}
 	}
+}
+
+// stopDeadline returns until when to wait for the writes of a cancelled Run. A server's write may finish within
+// [toolcall.WriteGrace], and a function's until its claim expires. The result is zero if the Run has not been cancelled.
+func stopDeadline(run *runlog.Summary) time.Time {
+	if run.Cancelled == nil {
+		return time.Time{}
+	}
+	now := time.Now()
+	forServers := min(run.CancelledAt.Add(stoppedTimeout).Sub(now), stoppedTimeout) // the clock of another node may be ahead
+	forFunctions := min(runlog.WritesClaimedUntil(&run.State, now).Sub(now), maxFunctionWait)
+	return now.Add(max(forServers, forFunctions))
+}
+
+// AwaitEnd waits for a cancelled Run that is letting a write finish, and reports whether the Run has ended meanwhile. It returns
+// false immediately for any other Run. run is what the caller has read.
+func AwaitEnd(ctx context.Context, store journal.Store, run *journal.State) bool {
+	if run.Cancelled == nil || run.Finished != nil {
+		return false
+	}
+	var deadline time.Time
+	for attempt := 1; ; attempt++ {
+		refund := membudget.Mark(ctx)
+		current, _ := Find(ctx, store, run.RunID) // after an error, the caller reports that the Run is unfinished
+		refund()
+		if current == nil || current.Finished != nil {
+			return current != nil
+		}
+		if attempt == 1 {
+			deadline = stopDeadline(current)
+		}
+		if !time.Now().Before(deadline) || backoff.Sleep(ctx, stoppedPollDelay(attempt)) != nil {
+			return false
+		}
+	}
+}
+
+// WithoutSettled returns list without the calls of a tool that were in flight on another branch when the list was inherited, and
+// whose outcome is known by now. If one of them has been stopped, it waits as [AwaitStopped] does.
+func WithoutSettled(ctx context.Context, store journal.Store, list []journal.UnknownWrite, tool string) []journal.UnknownWrite {
+	i := slices.IndexFunc(list, func(entry journal.UnknownWrite) bool { return entry.Name == tool })
+	if i < 0 {
+		return list
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxFunctionWait)
+	defer cancel()
+	calls := list[i].EarlierCalls()
+	open := slices.DeleteFunc(slices.Clone(calls), func(call journal.EarlierCall) bool {
+		if !call.InFlight || call.Cleared {
+			return false
+		}
+		outcome := AwaitStopped(ctx, store, call)
+		return outcome != "" && outcome != journal.OutcomeUnknown
+	})
+	if len(open) == len(calls) {
+		return list
+	}
+	list = slices.Clone(list)
+	list[i] = list[i].WithEarlierCalls(open)
+	return list
 }
 
 // AwaitStart waits for a Run that is queued behind a cancelled one, which may still be letting a write finish. It reports
