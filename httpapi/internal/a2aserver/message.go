@@ -162,9 +162,7 @@ func (h *Handler) continueTask(ctx context.Context, message *a2a.Message) (*agen
 
 // send fills in next with the content of message, and delivers it.
 func (h *Handler) send(ctx context.Context, message *a2a.Message, next conversation.Message) (*agentrun.Snapshot, error) {
-	if err := h.Accepting(); err != nil {
-		return nil, err
-	}
+	next.Refusal = h.Accepting()
 	for _, id := range message.ReferenceTasks {
 		info, err := h.find(ctx, "", id)
 		if err != nil {

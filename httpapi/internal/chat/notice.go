@@ -172,6 +172,9 @@ func (a *alignment) atNotice(ctx context.Context) (Cursor, error) {
 		at.withdrawn = summary.Resting // otherwise a login has woken the Run, and the message steers it
 		return Cursor{}, nil
 	case isCurrent && len(waits) == 1 && waits[0].Kind == waitkind.Question:
+		if a.Refusal != nil {
+			return Cursor{}, a.Refusal
+		}
 		return Cursor{Run: at.RunID, Known: at.known}, a.answerWithText(ctx, waits[0])
 	}
 	return Cursor{

@@ -54,6 +54,9 @@ func (a *alignment) decideRepeats(ctx context.Context) (Cursor, error) {
 	if !asksToRepeat(waits) || !endsWithNotice(notice.Text, Notice(run.RunID, waits, a.MayRegenerate())) {
 		return Cursor{}, nil
 	}
+	if a.Refusal != nil {
+		return Cursor{}, a.Refusal
+	}
 	var decisions []agentrun.Decision
 	for _, wait := range waits {
 		decisions = append(decisions, agentrun.Decision{Action: agentrun.Verdict(yes), CallID: wait.CallID, Seen: wait.Seq})

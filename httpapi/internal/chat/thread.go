@@ -32,7 +32,13 @@ type UnknownRun struct{ ID string }
 func (u *UnknownRun) Error() string { return "there is no run " + u.ID + " in this thread" }
 
 // Service serves chat requests on behalf of one authenticated caller, using one Spec.
-type Service struct{ agentrun.Agent }
+type Service struct {
+	agentrun.Agent
+
+	// Refusal, if set, is why this process accepts no new Runs. [Service.Open] then fails with it and changes nothing, unless the
+	// request has a new message that stops a Run in progress.
+	Refusal error
+}
 
 // Cursor identifies the Run that responds to a request, and how much of its output the client already has.
 // [Service.Follow] continues from there.
@@ -87,6 +93,9 @@ func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 	if err == nil && at.Run == "" {
 		at, err = a.open(ctx)
 	}
+	if err == nil && at.repeated && s.Refusal != nil { // another process can follow the Run to its end
+		return Cursor{}, s.Refusal
+	}
 	// The user asks for the same response again, as a notice advises after a login. A message that follows a notice is no
 	// such request, because it may withdraw the first one.
 	repliesToNotice := a.anchor != nil && a.anchor.message < a.last
@@ -107,6 +116,8 @@ func (a *alignment) open(ctx context.Context) (Cursor, error) {
 	at := Cursor{Run: run, Known: a.Known, lone: a.isLone(), tracked: a.tracksDelivery(), repeated: run != ""}
 	switch {
 	case err != nil:
+	case at.repeated && a.Refusal != nil:
+		err = a.Refusal
 	case at.repeated:
 		err = a.reply(ctx, run, a.Request)
 	default:
