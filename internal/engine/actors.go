@@ -125,6 +125,7 @@ func (e *Engine) newScheduler() *scheduler.Scheduler {
 		MaxRunsPerTenant: e.config.MaxRunsPerTenant,
 		Refusal:          e.refusal,
 		Capabilities:     e.capabilities,
+		Gate:             e.Gate,
 		Refresh:          e.Registry.Sync,
 		NewHandle:        e.newUnrequestedHandle,
 		Logger:           e.Logger,

@@ -47,7 +47,7 @@ func (e *Engine) replacePolicy(tenants map[string]policy.Tenant, approvals appro
 	if err := e.checkStoreEnforces(compiled, settings); err != nil {
 		return err
 	}
-	compiled = compiled.WithStored(e.Planes.Policy())
+	compiled = compiled.Replacing(e.Planes.Policy())
 	if err := e.Egress.SetPolicies(out, tenantPolicies(compiled)); err != nil {
 		return err
 	}

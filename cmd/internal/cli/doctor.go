@@ -52,8 +52,9 @@ func (p *program) doctorCommand() *cobra.Command {
 bubblewrap, Python, namespaces and a system call filter. The last step runs a program.
 With a PostgreSQL store, also report whether its replication is synchronous, and warn unless
 its encoding is UTF8. Also count the stored secrets and token records that need a former
-or a missing key, report an unfinished upgrade, and list the restrictions of the
-tenant "*" that other tenants' policies lift by omitting them.
+or a missing key, report an unfinished upgrade, count the unfinished Runs that a tenant's
+specs would stop, and list the restrictions of the tenant "*" that other tenants'
+policies lift by omitting them.
 
 With --model, check a model endpoint instead: the model must call a tool and then
 repeat its result. A long prompt then shows whether the server truncates its input.
@@ -117,6 +118,9 @@ func (p *program) doctor(ctx context.Context) error {
 		found.Store = append(found.Store, diagnosisStep{"content key", true, text})
 	}
 	found.Store = append(found.Store, describePolicies(ctx, d)...)
+	for _, text := range d.DescribeUnlisted(ctx) {
+		found.Store = append(found.Store, diagnosisStep{"specs", true, "warning: " + text})
+	}
 	for _, finding := range d.Sandbox().Findings(ctx) {
 		found.Sandbox = append(found.Sandbox, diagnosisStep{finding.What, !finding.Missing, finding.Text})
 	}

@@ -59,6 +59,7 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 	if err := runtime.SetRetention(journal.Retention{}); err != nil {
 		return err
 	}
+	formerPolicy := runtime.Engine.Planes.Policy()
 	if err := runtime.Engine.Reload(options.Tenants, options.Approvals, options.Egress); err != nil {
 		return cmp.Or(err, runtime.SetRetention(retention))
 	}
@@ -79,6 +80,9 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 		if old, known := before[name]; !known || old.Hash() != version.Hash() || old.OutputOrder() != version.OutputOrder() {
 			runtime.logger.Warn("reload publishes a new or changed Spec", zap.String("spec", name), zap.String("version", version.Hash()))
 		}
+	}
+	if runtime.Engine.Planes.Policy().ChangesSpecsOf(formerPolicy) {
+		runtime.warnOfUnlisted(ctx)
 	}
 	return nil
 }

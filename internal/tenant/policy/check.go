@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -165,7 +166,11 @@ func (r *rules) binding(name string) (urls []string, bound bool) {
 func (p *Policy) CheckSpec(tenant, name string) error {
 	if !p.rulesOf(tenant).specs.Permits(name) {
 		what := fmt.Sprintf("tenant %q may not use the Spec %q", tenant, name)
-		return cmp.Or(p.CheckTenant(tenant), deniedBySetting(nil, what, ": the tenant's specs setting does not list it"))
+		var cause error
+		if p.hasNeverListed(tenant, name) {
+			cause = gate.ErrSpecNeverListed
+		}
+		return cmp.Or(p.CheckTenant(tenant), deniedBySetting(cause, what, ": the tenant's specs setting does not list it"))
 	}
 	return nil
 }
