@@ -94,9 +94,9 @@ func (s *Source) fillStruct(n node, into reflect.Value) error {
 		case is != null:
 			return s.fill(value, into.Field(field.index))
 		case value.isBlank() && !field.mayBeBlank:
-			return s.blank(key)
+			return s.blank(key, field.advice)
 		case field.nonnull:
-			return s.errorAt(value, "%s must not be null; give it a value or remove the key", s.subject())
+			return s.errorAt(value, "%s must not be null; %s", s.subject(), field.advice)
 		default:
 			return nil
 		}
@@ -117,7 +117,7 @@ func (s *Source) fillMap(n node, into reflect.Value) error {
 	into.Set(reflect.MakeMap(into.Type()))
 	return s.eachEntry(n, into.Type(), func(name string, key, value node) error {
 		if value.isBlank() {
-			return s.blank(key)
+			return s.blank(key, adviceFor(into.Type().Elem()))
 		}
 		decoded := reflect.New(into.Type().Elem()).Elem()
 		if err := s.fill(value, decoded); err != nil {
@@ -128,8 +128,8 @@ func (s *Source) fillMap(n node, into reflect.Value) error {
 	})
 }
 
-func (s *Source) blank(key node) error {
-	return s.errorAt(key, "%s has no value; give it one or remove the key", s.subject())
+func (s *Source) blank(key node, advice string) error {
+	return s.errorAt(key, "%s has no value; %s", s.subject(), advice)
 }
 
 func (s *Source) fillSlice(n node, into reflect.Value) error {
@@ -237,6 +237,8 @@ type field struct {
 	index      int
 	nonnull    bool
 	mayBeBlank bool
+	// advice completes the error for a key that lacks a value.
+	advice string
 	// takesNumber means that a string field also accepts a number, as an expression does.
 	takesNumber bool
 	// isSwitch means that the field has the tag short:"true", so a boolean may replace its mapping.
@@ -251,6 +253,29 @@ func mayBeBlank(f reflect.StructField, option string) bool {
 	t := f.Type
 	ambiguous := t.Kind() == reflect.Slice || (t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct)
 	return option != "nonnull" && !ambiguous
+}
+
+// giveOrRemove is the advice for a key that lacks a value, unless that is a list or a map.
+const giveOrRemove = "give it a value or remove the key"
+
+// adviceFor says what to do about a key of the given type that lacks a value. A list usually lacks one because its last entry was
+// deleted. Its author then wants no entries, whereas an omitted list may permit everything.
+func adviceFor(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.Slice:
+		return "list its entries, or write [] if it has none"
+	case reflect.Map:
+		return "give its entries, or write {} if it has none"
+	default:
+		return giveOrRemove
+	}
+}
+
+func fieldAdvice(f reflect.StructField) string {
+	if f.Tag.Get("blank") == "all" {
+		return "list at least one entry, because an empty list permits all"
+	}
+	return adviceFor(f.Type)
 }
 
 // fieldsByType holds the results of fieldsOf, because a list may have thousands of structs of one type.
@@ -270,6 +295,7 @@ func fieldsOf(structure reflect.Type) map[string]field {
 				index:       i,
 				nonnull:     option == "nonnull",
 				mayBeBlank:  mayBeBlank(structure.Field(i), option),
+				advice:      fieldAdvice(structure.Field(i)),
 				takesNumber: structure.Field(i).Tag.Get("number") == "ok",
 				isSwitch:    structure.Field(i).Tag.Get("short") == "true",
 			}

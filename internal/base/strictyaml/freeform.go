@@ -40,7 +40,7 @@ func (e *jsonEncoder) mapping(n node) error {
 	e.out = append(e.out, '{')
 	err := e.source.eachEntry(n, defaultTypes[mapping], func(name string, key, value node) error {
 		if value.isBlank() {
-			return e.source.blank(key)
+			return e.source.blank(key, giveOrRemove)
 		}
 		e.out = rawjson.AppendMember(e.out, name, nil)
 		return e.value(value)

@@ -45,7 +45,8 @@ type nodeID struct {
 // An omitted or null field keeps its value, so defaults can be set beforehand. The tag option
 // nonnull rejects null. A blank value is null, except where it could also mean [] or {} with
 // a different effect: it is rejected for a pointer to a struct, and for a list. The tag blank:"ok" or
-// blank:"no" overrides that. A string with the tag number:"ok" also accepts a number, as it is written.
+// blank:"no" overrides that. The error advises [] for a list, unless the tag blank:"all" says that an
+// empty list permits everything. A string with the tag number:"ok" also accepts a number, as it is written.
 func Decode(file string, data []byte, into any) (*Source, error) {
 	return DecodeExpanding(file, data, into, nil)
 }
@@ -97,6 +98,9 @@ func (s *Source) Has(path string) bool {
 	found := s.find(path)
 	return found.exact && found.node.kind() != null
 }
+
+// Mentions reports whether the document has a key at a path, even if its value is blank or null.
+func (s *Source) Mentions(path string) bool { return s.find(path).exact }
 
 // location is the result of looking up a path.
 type location struct {

@@ -23,7 +23,7 @@ func ParseTenant(c config.Config, name string, data []byte) (settings policy.Ten
 	if err != nil {
 		return settings, nil, err
 	}
-	if err := source.First(c.TenantProblems(name, written)); err != nil {
+	if err := source.First(append(c.TenantProblems(name, written), written.EmptyValues(source)...)); err != nil {
 		return settings, nil, err
 	}
 	var tree map[string]any
