@@ -56,6 +56,7 @@ func (e *Engine) replacePolicy(tenants map[string]policy.Tenant, approvals appro
 	oldEgress := e.egressPolicy
 	e.egressPolicy = out
 	e.recheckConnections()
+	e.logIgnoredPolicies(oldPolicy, compiled)
 	const widened = "reload widens access"
 	for _, widening := range policy.Widenings(oldPolicy, compiled) {
 		e.Logger.Warn(widened, zap.String("tenant", widening.Tenant), zap.String("change", widening.Change))
@@ -79,7 +80,16 @@ func (e *Engine) applyStored(changed []journal.Resource, reset bool) error {
 	}
 	e.Planes.Swap(next)
 	e.recheckConnections()
+	e.logIgnoredPolicies(old, next)
 	return nil
+}
+
+// logIgnoredPolicies logs each stored policy that has no effect, unless that was already so in old. The command that stored it
+// could not know of the tenants that a Go program or another node's file defines, and has reported success.
+func (e *Engine) logIgnoredPolicies(old, next *policy.Policy) {
+	for _, tenant := range next.NewlyIgnored(old) {
+		e.Logger.Warn(policy.IgnoredWarning, zap.String("tenant", tenant))
+	}
 }
 
 func (e *Engine) recheckConnections() {

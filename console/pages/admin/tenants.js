@@ -6,7 +6,7 @@ import { h, useState } from "../lib/preact.js";
 import { link } from "../router.js";
 import { confirmation, useConfirmation } from "../ui/confirmation.js";
 import { DialogButton, Form, confirmButton, field, notify, valueOf, warn } from "../ui/controls.js";
-import { Page, empty, icon, loaded, table } from "../ui/layout.js";
+import { Page, empty, icon, loaded, notice, table } from "../ui/layout.js";
 import { block, facts, text } from "../ui/text.js";
 import { diffBlock } from "./diff.js";
 import { effectsSummary, noAgents } from "./policyeffects.js";
@@ -107,7 +107,7 @@ export function Tenants({ caller, params: { before } }) {
     useList("/tenants", "tenants", { before }, empty("No tenant has a policy."), (/** @type {Tenant[]} */ tenants) =>
       table("Tenants", tenants, ({ name }) => name, [
         ["Name", ({ name }) => h("strong", null, name === "*" ? "* (all others)" : text(name))],
-        ["Policy", ({ policy }) => facts(Object.keys(policy).join(", ") || "empty"), "main"],
+        ["Policy", ({ policy, warnings = [] }) => [facts(Object.keys(policy).join(", ") || "empty"), warnings.map((warning) => notice(text(warning)))], "main"],
         ["Open", ({ name }) => name !== "*" && ["Runs", "Agents", "Tokens", "Secrets"].map((view) =>
           h("a", { class: "shortcut", href: link("/" + view.toLowerCase(), { tenant: name }) }, view))],
         ["Source", source],
