@@ -5,9 +5,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/model"
 )
 
 // The operator may bind arguments, such as customer_id, to the Run's Scope; see [gate.Bindings]. The bindings can change at
@@ -92,12 +90,4 @@ func (r *programRunner) boundArguments(name string, arguments []byte) []byte {
 	}
 	bound, _ := bindings.Apply(r.log.Started.Scope, tool, route.Tool.InputSchema, route.Arguments) // admit reports the error
 	return bound
-}
-
-// unboundTools returns a warning for each tool that a binding withholds.
-func (t *turnRunner) unboundTools() (warnings []model.Warning) {
-	for _, tool := range t.offer.Unbound() {
-		warnings = append(warnings, warning.ToolUnbound.New(tool.Name, "%s is withheld: %s", tool.Name, tool.Why))
-	}
-	return warnings
 }

@@ -68,6 +68,9 @@ type Probed struct {
 	Warnings []string
 	// Grant is the OAuth grant that was used; nil without one.
 	Grant *messages.GrantStatus
+
+	// target is the connection that has listed the tools.
+	target *messages.Target
 }
 
 // Probe connects to a server as a Run in that scope would, fetches its tool list, and obtains a missing OAuth grant. If
@@ -121,6 +124,7 @@ func (e *Engine) Probe(ctx context.Context, scope messages.Scope, target ProbeTa
 	report := &Probed{
 		Snapshot: snapshot,
 		Warnings: offer.Server{Alias: server.Name, Snapshot: snapshot}.Warnings(),
+		target:   found,
 	}
 	if target.OAuth != nil && found != nil {
 		report.Grant = e.grantAt(ctx, found)

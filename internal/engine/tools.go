@@ -8,7 +8,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/ondemand"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
@@ -37,32 +36,6 @@ func (e *Engine) Tools(ctx context.Context, scope messages.Scope, version spec.V
 	}
 	resolved, err := e.offer(scope, nil, servers, version.Spec(), offer.AgentTools(version.Spec())...)
 	return resolved, servers, err
-}
-
-// ToolWarnings describes the probable mistakes in a result of [Engine.Tools], such as a rule that matches no tool.
-func (e *Engine) ToolWarnings(scope messages.Scope, resolved *offer.Offer, servers []offer.Server) []string {
-	isHostTool := func(name string) bool { return len(e.hosts.Offered([]string{name})) > 0 }
-	list := func() (tools []gate.Tool) {
-		for _, tool := range slices.Concat(resolved.Explain(), resolved.AppTools()) {
-			tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
-		}
-		return tools
-	}
-	rules := e.Gate(scope.Tenant)
-	warnings := rules.Unmatched(gate.KnownTools{Servers: resolved.Servers, IsHostTool: isHostTool, List: list})
-	for _, tool := range resolved.Unbound() {
-		warnings = append(warnings, tool.Name+" is withheld: "+tool.Why)
-	}
-	for _, tool := range resolved.BoundTools() {
-		gated := gate.NewTool(tool.Public, tool.Server, tool.Name, tool.Class).As(tool.Kind)
-		if err := rules.Bindings().CheckCallable(scope, gated, tool.InputSchema); err != nil {
-			warnings = append(warnings, err.Error())
-		}
-	}
-	for _, server := range servers {
-		warnings = append(warnings, server.Warnings()...)
-	}
-	return warnings
 }
 
 // PinChange is a difference between the pins and the tool list of the server with that alias.
@@ -132,15 +105,7 @@ func (e *Engine) budget() int {
 // server lists the tools of one server. A server that is closed for the tenant has none. If unconnected is not nil,
 // it is the reason why a server with on_demand must not be contacted.
 func (e *Engine) server(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string, how listOptions, unconnected error) (listed offer.Server) {
-	listed = offer.Server{
-		Alias:     server.Name,
-		Kind:      server.Kind(),
-		Spec:      server.Grant(),
-		Preload:   server.Preload,
-		Overrides: server.Overrides,
-		Resources: server.Resources,
-		Summary:   server.Description,
-	}
+	listed = offer.ServerOf(server)
 	defer panics.Recover(e.Logger, &listed.Unreachable)
 	snapshot, err := e.catalogueAt(ctx, scope, server, how, func() (*messages.Target, error) {
 		if unconnected != nil {

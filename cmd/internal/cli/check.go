@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,12 +10,15 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/cmd/internal/preflight"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
+	journalmemory "github.com/psych-systems/psych-go/journal/memory"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 func (p *program) checkCommand() *cobra.Command {
-	var stored bool
+	var stored, servers bool
 	cmd := &cobra.Command{
 		Use:   "check [FILE|DIRECTORY]...",
 		Short: "Validate Specs, configurations and evaluation cases offline",
@@ -29,10 +33,14 @@ runtime.yaml is used, and a conflict with it is only a warning.
 
 Restrictions of single tenants and rules that can never apply are reported without
 failing the check. That includes the policies in an existing SQLite store and, with
---stored, those in PostgreSQL.`,
+--stored, those in PostgreSQL.
+
+The settings are also compared with the tools in the pins file. With --servers, they are
+compared with the tools that the servers list for --scope instead, which needs the network.`,
 		Example: `  runtime check support.yaml
   runtime check specs/ --config runtime.yaml
-  runtime check runtime.yaml`,
+  runtime check runtime.yaml
+  runtime check runtime.yaml --servers --scope acme`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && p.config == "" {
 				p.config = configOrDefault("")
@@ -51,11 +59,38 @@ failing the check. That includes the policies in an existing SQLite store and, w
 				Connect:       stored,
 				Host:          p.host,
 			}
+			if servers {
+				options.Start = p.startForCheck
+			} else if p.scope != "" {
+				return usageError("--scope needs --servers", nil)
+			}
 			return p.printCheck(preflight.Check(cmd.Context(), args, options))
 		},
 	}
 	cmd.Flags().BoolVar(&stored, "stored", false, "connect to the store to check its policies, and fail if that is not possible")
+	cmd.Flags().BoolVar(&servers, "servers", false, "connect to the Specs' servers, and compare the settings with their tools")
+	cmd.Flags().StringVar(&p.scope, "scope", "", "with --servers, act as `TENANT[/PRINCIPAL]` (default: the configuration's default_scope, or "+localTenant+")")
 	return p.configurable(cmd)
+}
+
+// startForCheck implements [preflight.Options.Start].
+func (p *program) startForCheck(ctx context.Context, d *deployment.Deployment) (_ *deployment.Runtime, scope messages.Scope, err error) {
+	if d == nil {
+		if d, err = deployment.Load(""); err != nil {
+			return nil, scope, err
+		}
+	}
+	d.Host = p.host
+	if scope, err = messages.ParseScope(cmp.Or(p.scope, d.Config.DefaultScope, localTenant)); err != nil {
+		return nil, scope, err
+	}
+	options, err := p.startOptions()
+	if err != nil {
+		return nil, scope, err
+	}
+	options.Records = journalmemory.New(0)
+	runtime, err := d.Start(ctx, options)
+	return runtime, scope, err
 }
 
 func (p *program) warn(warnings []string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -53,6 +54,9 @@ type Options struct {
 	Connect bool
 	// Host holds the program's tools. If it has any, a Spec may name no others.
 	Host deployment.Host
+	// Start, if not nil, starts a runtime that lists the servers' tools for the Scope that it returns. Its deployment is nil if
+	// there is no configuration. Without Start, only the tools in the pins file are known.
+	Start func(context.Context, *deployment.Deployment) (*deployment.Runtime, messages.Scope, error)
 }
 
 type checker struct {
@@ -64,7 +68,9 @@ type checker struct {
 	seen map[string]bool
 	// roots holds the valid Specs, and specs also those of their sub-agents.
 	roots, specs []spec.Version
-	unset        []unsetSecrets
+	// files holds those of roots that the user has asked to check.
+	files []specFile
+	unset []unsetSecrets
 }
 
 func (c *checker) warn(format string, args ...any) {
@@ -100,9 +106,26 @@ func Check(ctx context.Context, paths []string, options Options) Report {
 		c.Results = []Result{{Err: errors.New("found no Spec or configuration; create them with: runtime init")}}
 	}
 	if deployed != nil && !c.hasInvalidFile() {
-		c.warnAboutRules(deployed.Config, c.checkStore(ctx, deployed, options.Connect))
+		found := c.checkStore(ctx, deployed, options.Connect)
+		c.warnAboutRules(deployed.Config, found)
+		c.warnAboutMisspelledTenants(deployed.Config, found)
+		c.checkPins(deployed, found)
+	}
+	if options.Start != nil && !c.hasInvalidFile() {
+		c.compareWithServers(ctx, deployed)
 	}
 	return c.Report
+}
+
+func (c *checker) checkPins(d *deployment.Deployment, found stored) {
+	pinned, err := d.PinsToEdit()
+	if err != nil { // there are no pins, or checkConfig has reported their file
+		return
+	}
+	c.warnAboutMovedServers(pinned, found)
+	if c.options.Start == nil {
+		c.compareWithPins(d, pinned, found)
+	}
 }
 
 func (c *checker) hasInvalidFile() bool {
@@ -237,6 +260,7 @@ func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) 
 		return err
 	}
 	result.Version = version.Hash()
+	c.files = append(c.files, specFile{in.path, version})
 	c.roots = append(c.roots, version)
 	c.specs = append(c.specs, version.Tree()...)
 	for _, pasted := range policy.PastedSecrets(version) {

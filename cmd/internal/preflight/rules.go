@@ -84,6 +84,24 @@ func (c *checker) warnAboutRules(deployed config.Config, found stored) {
 	}
 }
 
+// warnAboutMisspelledTenants finds the policies that were probably meant for another tenant, which they therefore do not
+// restrict. That tenant is in use and has no policy, and nothing uses the policy's own name.
+func (c *checker) warnAboutMisspelledTenants(deployed config.Config, found stored) {
+	inUse := slices.Compact(slices.Sorted(slices.Values(tenantsInUse(deployed, found))))
+	withoutPolicy := slices.DeleteFunc(slices.Clone(inUse), func(name string) bool {
+		_, isConfigured := deployed.Tenants[name]
+		return isConfigured || found.policies[name] != nil
+	})
+	for _, name := range append(keys(deployed.Tenants), keys(found.policies)...) {
+		if _, isUsed := slices.BinarySearch(inUse, name); isUsed {
+			continue
+		}
+		if i := slices.IndexFunc(withoutPolicy, func(used string) bool { return gate.IsMisspelling(name, used) }); i >= 0 {
+			c.warn("the tenant %s has no policy, but there is one for %q, which nothing uses; check its spelling", withoutPolicy[i], name)
+		}
+	}
+}
+
 func (c *checker) warnAboutUnusedRules(deployed config.Config) {
 	var names, aliases, urls, launcherSecrets []string
 	for _, version := range c.specs {

@@ -1,6 +1,7 @@
 package gate_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -114,7 +115,7 @@ func TestDecide_HoldsTheToolThatAPatternNearlyNames(t *testing.T) {
 			if (got.Verdict == journal.VerdictAsk) != want || (want && !strings.Contains(got.Because, test.pattern)) {
 				t.Errorf("%s, %+v: got %+v", name, test, got)
 			}
-			if warnings := strings.Join(rules.Unmatched(call.Known), " "); strings.Contains(warnings, "nearly names "+call.Tool.Full+",") != want {
+			if warnings := fmt.Sprint(rules.Unmatched(call.Known)); strings.Contains(warnings, "nearly names "+call.Tool.Full+",") != want {
 				t.Errorf("%s, %+v: the warnings are %s", name, test, warnings)
 			}
 		}

@@ -19,6 +19,9 @@ type KnownTools struct {
 	IsHostTool func(name string) bool
 	// List returns the Spec's tools, including those that the user may not call.
 	List func() []Tool
+	// Find returns the server's alias and the input schema of the callable tool with a public name. The schema is nil if there
+	// is no such tool. Find itself may be nil.
+	Find func(public string) (server string, schema []byte)
 	// IsPartial means that a server may have tools that List lacks, as in an evaluation.
 	IsPartial bool
 }
@@ -53,13 +56,18 @@ func (r restriction) String() string {
 	return r.name
 }
 
+// restricting returns the rules that deny, those that ask, and those that count.
+func (l *List) restricting() [3][]rule {
+	return [...][]rule{l.byVerdict[journal.VerdictDeny], l.byVerdict[journal.VerdictAsk], l.totals}
+}
+
 // restrictions yields the rules that deny, ask or count, the bindings, the labels, and approvals.always.
 func (r Rules) restrictions(yield func(restriction) bool) {
 	for _, list := range [...]*List{r.Process.custom, r.Tenant} {
 		if list == nil {
 			continue
 		}
-		for _, rules := range [...][]rule{list.byVerdict[journal.VerdictDeny], list.byVerdict[journal.VerdictAsk], list.totals} {
+		for _, rules := range list.restricting() {
 			for i := range rules {
 				if !yield(restriction{name: rules[i].Name, isRule: true, patterns: rules[i].Tools}) {
 					return
@@ -101,6 +109,11 @@ func (r Rules) holdIfMisspelled(call *Call, allowed Decision) Decision {
 // misspells reports whether one of the restriction's patterns nearly names a tool that none of them covers.
 func (r restriction) misspells(pattern string, tool Tool) bool {
 	return !tool.ByName() && tool.isNearlyNamedBy(pattern) && !slices.ContainsFunc(r.patterns, tool.MayBe)
+}
+
+// IsMisspelling reports whether written is the name actual in another case, with other separators, or with one typo.
+func IsMisspelling(written, actual string) bool {
+	return written != actual && !strings.HasSuffix(written, "*") && Tool{Full: actual}.isNearlyNamedBy(written)
 }
 
 // isNearlyNamedBy reports whether a pattern is the tool's name without its prefix, in another case, with other separators,

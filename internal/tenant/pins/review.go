@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -123,7 +124,7 @@ func (s *Server) judge(snapshot *messages.Snapshot) (_ verdict, size int) {
 			continue
 		}
 		t := toolOf(listed)
-		why := "new since the server was pinned"
+		why := toolcall.NewSincePinned
 		if _, found := s.find(t); found {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -61,6 +62,17 @@ func Listed(canonical, instructions string, tools []*messages.Tool) *Server {
 		}
 	}
 	return s
+}
+
+// Snapshot returns the pinned tools as a server's list, for a check that cannot contact the server. The tools have only their
+// names and input schemas. If a name has several definitions, the first one in the file counts.
+func (s *Server) Snapshot() *messages.Snapshot {
+	snapshot := &messages.Snapshot{Etag: "pinned"}
+	for _, name := range slices.Sorted(maps.Keys(s.tools)) {
+		schema := rawjson.Member(s.variants(name)[0].definition, "inputSchema")
+		snapshot.Tools = append(snapshot.Tools, &messages.Tool{Name: name, InputSchema: schema})
+	}
+	return snapshot
 }
 
 func (s *Server) identity() identity { return identity{policy.Endpoint(s.address), s.query} }

@@ -80,6 +80,7 @@ func (c *checker) checkLiterals(at string, rule approval.Rule, condition gate.Co
 			c.warn("%s tests the skill %.80q, which no Spec has, so no conversation loads it", at, name)
 		}
 	}
+	c.checkSpecNames(at, condition.Compared("spec"))
 	for _, name := range condition.Compared("unknown") {
 		if legal := strings.TrimSuffix(narrow.Prefix(name), "__"); c.spend(len(c.tools.all)) && !c.tools.CanMatch(legal, gate.Tool.MayBe) {
 			c.warn("%s looks in unknown for %.80q, which is no tool %s", at, name, c.whose)
@@ -102,6 +103,20 @@ func (c *checker) checkLiterals(at string, rule approval.Rule, condition gate.Co
 	}
 	for _, name := range append(condition.Compared("tool"), condition.Compared("tool.name")...) {
 		c.checkToolName(at, rule, name)
+	}
+}
+
+// checkSpecNames checks the names with which a condition compares spec. An unknown name may be that of a stored Spec, so it gets
+// a warning only if it nearly names a known Spec that the condition does not mention.
+func (c *checker) checkSpecNames(at string, names []string) {
+	for _, name := range names {
+		if !c.spend(len(c.tools.specs)) || slices.Contains(c.tools.specs, name) {
+			continue
+		}
+		isMeant := func(known string) bool { return gate.IsMisspelling(name, known) && !slices.Contains(names, known) }
+		if i := slices.IndexFunc(c.tools.specs, isMeant); i >= 0 {
+			c.warn("%s compares spec with %.80q, which is none of the checked Specs; did you mean %s?", at, name, c.tools.specs[i])
+		}
 	}
 }
 

@@ -27,6 +27,8 @@ type Tools struct {
 	known bool
 	// skills holds the names of the Specs' skills.
 	skills map[string]bool
+	// specs holds the names of the Specs.
+	specs []string
 }
 
 // ToolsOf returns the tools of Specs, without those of their sub-agents. If permitted is not nil, it restricts each
@@ -44,6 +46,7 @@ func ToolsOf(specs []spec.Spec, permitted func(alias string) narrow.Grant) Tools
 	var servers []tool
 	own := map[tool][]string{}
 	for _, definition := range specs {
+		tools.specs = append(tools.specs, definition.Name)
 		for name, kind := range definition.ToolKinds() {
 			if !toolkind.Get(kind).Remote {
 				add(tool{kind: kind, name: name})

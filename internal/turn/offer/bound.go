@@ -77,14 +77,6 @@ func (o *Offer) addHost(tools []Tool, host Tool) []Tool {
 	return append(tools, o.hideBound(host))
 }
 
-// Unbound returns the rows of [Offer.Explain] for the tools that a binding withholds.
-func (o *Offer) Unbound() []narrow.Explained {
-	if o.bound == nil {
-		return nil
-	}
-	return slices.DeleteFunc(o.Explain(), func(row narrow.Explained) bool { return row.ExcludedBy != narrow.PlaneBind })
-}
-
 // BoundArguments returns the sorted names of the bound arguments of each callable tool that has any, by public name.
 func (o *Offer) BoundArguments() map[string][]string {
 	bound := map[string][]string{}
@@ -95,16 +87,6 @@ func (o *Offer) BoundArguments() map[string][]string {
 		}
 	}
 	return bound
-}
-
-// BoundTools returns the callable tools that have a bound argument.
-func (o *Offer) BoundTools() (tools []Tool) {
-	for _, tool := range o.callable() {
-		if tool.withoutBound != nil {
-			tools = append(tools, tool)
-		}
-	}
-	return tools
 }
 
 // fullSchema returns the tool's own input schema if it differs from the shown one, and otherwise nil.

@@ -26,20 +26,3 @@ func TestTurnStarted_EncodesDefinitionsOnce(t *testing.T) {
 		t.Errorf("two tenants share a digest: %q", other.Definitions)
 	}
 }
-
-func TestUnlisted_NamesOnlyWhatAKnownListLacks(t *testing.T) {
-	for snapshot, want := range map[*messages.Snapshot]int{
-		nil: 0, // the server is unreachable
-		{}:  0, // it is closed to the tenant
-		{Etag: "1", Tools: []*messages.Tool{{Name: "pay"}}}: 1,
-	} {
-		server := offer.Server{Alias: "crm", Snapshot: snapshot, Resources: true, Tenant: narrow.All(), Spec: narrow.All()}
-		resolved, err := offer.Resolve(nil, []offer.Server{server}, nil, 1000)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := resolved.Unlisted("crm", []string{"pay", "gone", "new*", "read_resource"}); len(got) != want {
-			t.Errorf("the list %v lacks %q, want %d names", snapshot, got, want)
-		}
-	}
-}

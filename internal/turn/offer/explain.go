@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -66,22 +65,4 @@ func explainExcluded(server Server) []narrow.Explained {
 		}
 	}
 	return rows
-}
-
-// Unlisted returns the exact names among allow, a server's patterns, that the server does not list. It returns nil if the
-// server is unreachable or closed to the tenant, because its list is then unknown.
-func (o *Offer) Unlisted(alias string, allow []string) (names []string) {
-	i := slices.IndexFunc(o.servers, func(server Server) bool { return server.Alias == alias })
-	if i < 0 || o.servers[i].Snapshot.GetEtag() == "" {
-		return nil
-	}
-	snapshot := o.servers[i].Snapshot
-	for _, name := range allow {
-		hasName := func(tool *messages.Tool) bool { return tool.GetName() == name }
-		isListed := slices.ContainsFunc(snapshot.GetTools(), hasName) || slices.ContainsFunc(snapshot.GetAppTools(), hasName)
-		if !isListed && !strings.HasSuffix(name, "*") {
-			names = append(names, name)
-		}
-	}
-	return names
 }

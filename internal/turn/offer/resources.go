@@ -48,6 +48,8 @@ func withResourceTools(alias string, listed *messages.Snapshot) *messages.Snapsh
 		Instructions: listed.GetInstructions(),
 		Tools:        slices.Clip(listed.GetTools()),
 		AppTools:     listed.GetAppTools(),
+		SkippedTools: listed.GetSkippedTools(),
+		Stale:        listed.GetStale(),
 	}
 	for _, added := range resourceTools {
 		public := narrow.PublicName(alias, added.GetName())
