@@ -1,5 +1,5 @@
 // Package userid recognizes the names that no user may have: those that a faulty client sends instead of a user's ID, and
-// those of operators who act in another tenant.
+// those of operators who act in another tenant. It also validates the names of groups of users.
 package userid
 
 import (

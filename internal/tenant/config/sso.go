@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 	"github.com/psych-systems/psych-go/internal/base/strictyaml"
+	"github.com/psych-systems/psych-go/internal/base/userid"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -55,7 +55,7 @@ func (o *OIDC) validateGroups(found *strictyaml.Problems) {
 	}
 	const path = "$.http.oidc.approver_groups"
 	for _, group := range slices.Sorted(maps.Keys(o.ApproverGroups)) {
-		if !access.ApproverOf(group).Known() {
+		if !userid.IsGroup(group) {
 			found.Add(path, `http.oidc.approver_groups: the key %.80q must be a group's name in the rules, with lowercase letters, digits, "_" and "-"; `+
 				`the provider's name is the value, as in finance: "/Staff/Finance"`, group)
 		} else if o.ApproverGroups[group] == "" {
