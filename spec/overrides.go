@@ -31,22 +31,29 @@ type Override struct {
 	Omit []string `yaml:"omit"`
 }
 
-// OverrideFor combines the overrides that match a tool, given by the server's own name for it. All their expressions apply.
-// For each description, the tool's exact name takes precedence, and then the longest prefix.
+// OverrideFor combines the overrides that match a tool, given by the server's own name for it. A key may also start with the
+// server's prefix, as in a rule. All their expressions apply. For each description, the tool's exact name takes precedence,
+// and then the longest prefix.
 func (s Server) OverrideFor(tool string) (combined Override) {
 	var patterns []string
 	for pattern := range s.Overrides {
-		if narrow.Match(pattern, tool) {
+		if narrow.MatchOwnOrPrefixed(pattern, s.Name, tool) {
 			patterns = append(patterns, pattern)
 		}
 	}
 	precedence := func(pattern string) int {
+		if !narrow.Match(pattern, tool) {
+			pattern = strings.TrimPrefix(pattern, narrow.Prefix(s.Name))
+		}
 		if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
 			return len(prefix)
 		}
 		return len(pattern) + 1
 	}
-	slices.SortFunc(patterns, func(a, b string) int { return cmp.Compare(precedence(a), precedence(b)) })
+	slices.SortFunc(patterns, func(a, b string) int {
+		// Of get and crm__get, the shorter one comes last, and so takes precedence.
+		return cmp.Or(cmp.Compare(precedence(a), precedence(b)), cmp.Compare(len(b), len(a)))
+	})
 	for _, pattern := range patterns {
 		override := s.Overrides[pattern]
 		combined.Description = cmp.Or(override.Description, combined.Description)

@@ -30,6 +30,28 @@ func TestOverrideFor_PrefersTheMostSpecificTextAndOmitsEverything(t *testing.T) 
 	}
 }
 
+func TestOverrideFor_AcceptsTheServersPrefix(t *testing.T) {
+	server := spec.Server{Name: "crm", Overrides: map[string]spec.Override{
+		"crm__*":    {Description: "any"},
+		"get":       {Description: "own"},
+		"crm__get":  {Description: "prefixed"},
+		"crm__find": {Description: "prefixed"},
+		"shop__pay": {Description: "another server's"},
+	}}
+	for tool, want := range map[string]string{
+		"get":  "own",
+		"find": "prefixed",
+		"pay":  "any",
+		// The server is a gateway, whose tools have prefixes of their own.
+		"crm__list":     "any",
+		"billing__list": "",
+	} {
+		if got := server.OverrideFor(tool).Description; got != want {
+			t.Errorf("%s has the description %q, want %q", tool, got, want)
+		}
+	}
+}
+
 func TestOverrides_AreValidated(t *testing.T) {
 	many := map[string]spec.Override{}
 	for i := range 100 {

@@ -258,7 +258,7 @@ var protections = map[string]protection{
 			typo:          slices.Concat(writing("{refund:", "{refnud:", runWarns), unnoticed("$..ssn", "$..snn", resultsVary)),
 			otherCase:     slices.Concat(writing("{refund:", "{Refund:", runWarns), writing("$..ssn", "$..SSN", holds)),
 			missingPrefix: writing("$..ssn", "ssn", rejected),
-			extraPrefix:   writing("{refund:", "{shop__refund:", runWarns|checkWarns),
+			extraPrefix:   writing("{refund:", "{shop__refund:", holds),
 			emptyValue:    slices.Concat(writing(`["$..ssn"]`, "[]", rejected), writing("$..ssn", "", rejected)),
 			renaming:      slices.Concat(writing("refund", "settle", runWarns), writing("ssn", "SSN", holds), unnoticed("ssn", "tax_id", resultsVary)),
 			lacking:       travelsWithRun,

@@ -111,11 +111,11 @@ func (c *comparison) add(code warning.Code, server, subject, format string, args
 	}
 }
 
-// matching returns the listed tools that a pattern of the server's own names matches.
-func (s Server) matching(pattern string) (tools []*messages.Tool) {
+// matching returns the listed tools for whose own names matches is true.
+func (s Server) matching(matches func(name string) bool) (tools []*messages.Tool) {
 	for _, listed := range [...][]*messages.Tool{s.Snapshot.GetTools(), s.Snapshot.GetAppTools()} {
 		for _, tool := range listed {
-			if narrow.Match(pattern, tool.GetName()) {
+			if matches(tool.GetName()) {
 				tools = append(tools, tool)
 			}
 		}
@@ -126,7 +126,8 @@ func (s Server) matching(pattern string) (tools []*messages.Tool) {
 // checkAllow reports the exact names in the Spec's allow that the server does not list.
 func (c *comparison) checkAllow(s *Server) {
 	missing := slices.DeleteFunc(s.Spec.Patterns(), func(name string) bool {
-		return strings.HasSuffix(name, "*") || len(s.matching(name)) > 0
+		isNamed := func(listed string) bool { return listed == name }
+		return strings.HasSuffix(name, "*") || len(s.matching(isNamed)) > 0
 	})
 	if len(missing) > 0 {
 		names := strings.Join(missing, ", ")
@@ -143,7 +144,8 @@ func (c *comparison) checkOverrides(s *Server) {
 	}
 	for _, pattern := range slices.Sorted(maps.Keys(s.Overrides)) {
 		override := s.Overrides[pattern]
-		if matched := s.matching(pattern); len(matched) > 0 {
+		isOverridden := func(name string) bool { return narrow.MatchOwnOrPrefixed(pattern, s.Alias, name) }
+		if matched := s.matching(isOverridden); len(matched) > 0 {
 			c.checkDescribedArguments(s, pattern, matched)
 			continue
 		}
@@ -152,9 +154,6 @@ func (c *comparison) checkOverrides(s *Server) {
 		if len(override.Omit) > 0 {
 			code = warning.OmitUnmatched
 			text += ", so its omit removes nothing"
-		}
-		if own, isPublic := strings.CutPrefix(pattern, narrow.Prefix(s.Alias)); isPublic {
-			text += fmt.Sprintf("; use the server's own name, %q", own)
 		}
 		c.add(code, s.Alias, s.Alias+": "+pattern, "%s", text)
 	}
