@@ -258,6 +258,12 @@ func TestSchedules_EndWithTheirAuthority(t *testing.T) {
 			t.Errorf("the Run does not name the delegate: %s", first.Raw)
 		}
 		tokens.set(access.Known{"backend": ofAcme("backend"), "scraper": ofAcme("ann", access.Metrics), "moved": callers["eve"]})
+		if got := s.expectSchedule(revoked, "active completed"); !strings.Contains(got.Get("cannot_run").Str, "revoked") {
+			t.Errorf("before its next time, a schedule with a revoked token is %s", got.Raw)
+		}
+		if got := s.expectSchedule(absent, "active completed"); got.Get("cannot_run").Exists() {
+			t.Errorf("a schedule whose token cannot be checked is %s", got.Raw)
+		}
 		time.Sleep(time.Minute)
 		for path, want := range map[string]string{
 			revoked: "revoked", expired: "expired", delegated: "delegate role", demoted: "only read the metrics", moved: "another principal",
@@ -276,7 +282,9 @@ func TestSchedules_EndWithTheirAuthority(t *testing.T) {
 		if got := s.do("ann", "POST", revoked+"/run", nil); got.status != http.StatusNotFound {
 			t.Errorf("%d %s", got.status, got.Raw)
 		}
-		s.expectSchedule(revoked, "active completed skipped completed")
+		if got := s.expectSchedule(revoked, "active completed skipped completed"); !strings.Contains(got.Get("cannot_run").Str, "no longer available") {
+			t.Errorf("before its next time, a schedule without its Spec is %s", got.Raw)
+		}
 		time.Sleep(time.Minute)
 		s.expectSchedule(revoked, "paused skipped completed skipped completed")
 	})

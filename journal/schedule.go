@@ -68,6 +68,8 @@ type Schedule struct {
 	Status string `json:"status"`
 	// PausedReason explains the status "paused".
 	PausedReason string `json:"paused_reason,omitempty"`
+	// CannotRun explains why an active schedule will pause at its next time, as when its Spec was deleted or its token revoked.
+	CannotRun string `json:"cannot_run,omitempty"`
 	// Failures counts the consecutive times that have failed.
 	Failures int `json:"failures"`
 	// Delegate is the principal whose token acts for the owner, if any.

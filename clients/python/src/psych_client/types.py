@@ -787,6 +787,7 @@ class Schedule(TypedDict):
     catch_up: str
     status: Literal["active", "paused", "finished"]
     paused_reason: NotRequired[str]
+    cannot_run: NotRequired[str]
     failures: int
     delegate: NotRequired[str]
     expires_at: NotRequired[str]
