@@ -103,7 +103,7 @@ func TestRuns_StartFollowUpAndCancel(t *testing.T) {
 		await page.getByText("ann cancelled the Run").waitFor();
 		await page.getByRole("article").waitFor({ state: "detached" });
 		await page.getByRole("link", { name: "Runs" }).click();
-		await page.getByRole("cell", { name: "aborted" }).waitFor();
+		await page.getByRole("cell", { name: "cancelled", exact: true }).waitFor();
 		await assertCount(page.locator("tbody tr"), 2);
 	`, nil, nil)
 }
@@ -121,7 +121,7 @@ func TestSignIn_RejectsWrongTokenAndLeavesNoTrace(t *testing.T) {
 		await page.goto(given);
 		await page.getByLabel("Token").fill("nobody");
 		await page.getByRole("button", { name: "Sign in" }).click();
-		await page.getByText("the request needs a valid bearer token").waitFor();
+		await page.getByText("This token is not accepted.").waitFor();
 		await page.getByLabel("Token").fill("ann");
 		await page.getByRole("button", { name: "Sign in" }).click();
 		await page.getByRole("button", { name: "Menu" }).waitFor();

@@ -22,6 +22,7 @@ func TestSchedules_CreatePauseAndEdit(t *testing.T) {
 		await page.getByText(/^Jan 1, .*00:00 Asia.Tokyo$/).waitFor();
 		await page.getByRole("button", { name: "Pause sch_" }).click();
 		await page.getByText("paused by ann").waitFor();
+		await page.getByText("Paused the schedule of support for acme/ann").waitFor();
 		await page.getByRole("button", { name: "Run now sch_" }).click();
 		await page.getByRole("table").getByRole("link").waitFor();
 		await page.getByRole("button", { name: "Edit sch_" }).click();

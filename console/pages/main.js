@@ -9,9 +9,9 @@ import { Fragment, h, render, useRef, useState } from "./lib/preact.js";
 import { clearResult } from "./result.js";
 import { askForAccount, clearToken, endSession, finishSSO, isSSOCallback, storePastedToken, storedToken, usesSSO } from "./session.js";
 import { Shell } from "./shell.js";
-import { SignIn, whyRejected } from "./signin.js";
+import { SignIn, whyPastedFailed, whyRejected } from "./signin.js";
 import { ConnectionBanner } from "./ui/connection.js";
-import { Notification, notify } from "./ui/controls.js";
+import { Notification, notify, warn } from "./ui/controls.js";
 import { resetNames } from "./ui/person.js";
 import { discardDrafts } from "./unsaved.js";
 
@@ -37,15 +37,17 @@ function showSignIn(error) {
 
 function signOut() {
   if (!mayDiscardOutbox() || !discardDrafts()) return;
-  endSession().catch((error) => notify(`You are signed out, but the session could not be revoked. ${messageOf(error)}`));
+  endSession().catch(() => warn("You are signed out here, but the identity provider has not confirmed the end of your session. " +
+    "On a shared computer, sign out there too."));
   forgetAddress();
   showSignIn();
 }
 
 /** @param {string} reason */
 function onUnauthorized(reason) {
-  if (storedToken() === null) return; // another request has reported it, or the user has signed out
-  const message = usesSSO() ? "Your session has expired. Sign in again to continue." : reason;
+  const token = storedToken();
+  if (token === null) return; // another request has reported it, or the user has signed out
+  const message = usesSSO() ? "Your session has expired. Sign in again to continue." : whyPastedFailed(token, reason);
   clearToken();
   rememberAddress();
   takeBackUploads();

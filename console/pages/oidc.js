@@ -31,7 +31,11 @@ function explain(cause) {
   if (cause instanceof TypeError || cause instanceof DOMException) {
     return new Error(`The identity provider cannot be reached, or does not allow requests from ${location.origin}.`, { cause });
   }
-  return new Error(`The identity provider's response is not valid: ${cause instanceof Error ? cause.message : cause}`, { cause });
+  // The library's message is for programmers.
+  // oxlint-disable-next-line no-console
+  console.warn(cause);
+  return new Error("The identity provider's response cannot be used. Try again. If that fails too, an administrator must check " +
+    "http.oidc and the provider's settings. The browser's developer tools show the details.", { cause });
 }
 
 export class Provider {

@@ -24,6 +24,20 @@ export function showResult(result) {
   dispatchEvent(new Event("result"));
 }
 
+// A click this soon after a decision was probably aimed at the same button.
+const repeatMS = 3000;
+
+/**
+ * Reports a click that a guarded button has ignored. If it merely repeats one that has succeeded, that confirmation stays.
+ * @param {number} decidedAt When a guarded button last accepted a click, by performance.now.
+ */
+export function reportIgnoredClick(decidedAt) {
+  const isRepeat = last.kind === "success" && !last.place && performance.now() - decidedAt < repeatMS;
+  const note = "Your next click was ignored, because the buttons had just moved.";
+  if (!isRepeat) showResult({ kind: "warning", message: "Nothing was decided, because the button had just appeared or moved. Check the request, and decide again." });
+  else if (!last.message.endsWith(note)) showResult({ kind: "success", message: `${last.message} ${note}`.trim() });
+}
+
 export const clearResult = () => showResult({ message: "" });
 
 /**

@@ -31,6 +31,15 @@ export function SignIn({ submitToken, error }) {
 }
 
 /**
+ * Explains the rejection of a token that the user has pasted. The runtime gives a specific reason only for a JWT.
+ * @param {string} token @param {string} reason
+ */
+export function whyPastedFailed(token, reason) {
+  const advice = "This token is not accepted. It may be incomplete, revoked or expired. Paste it again, or ask an admin for a new one.";
+  return claimsOf(token) ? `${advice}\nThe runtime's error: ${reason}` : advice;
+}
+
+/**
  * Explains why the runtime may have rejected a token that the identity provider has just issued.
  * @param {string} token
  */

@@ -42,7 +42,7 @@ export async function interrupt(page, given) {
   await see(page, "I read: Stop that.");
   await openLastTrace(page);
   await see(page, "interrupted a Run");
-  await see(page, "stopped");
+  await see(page, "cancelled");
   await see(page, "Mind the lid.");
   await capture(page, given, "interrupted");
 }
@@ -91,8 +91,11 @@ export async function showBothAnswers(page, given) {
  * a finished Run's messages for every such pair of moments, and returns the pairs whose result differs from a first render.
  * @type {Scenario}
  */
-export function renderInAnySteps(page, given) {
-  return page.evaluate(async (id) => {
+export async function renderInAnySteps(page, given) {
+  // The console's script has its own copy of each module, and the page permits only one sanitizer.
+  await page.route("**/main.js", (route) => route.fulfill({ contentType: "text/javascript", body: "" }), { times: 1 });
+  await page.reload();
+  const differences = await page.evaluate(async (id) => {
     const main = document.querySelector("script[type=module]")?.getAttribute("src") ?? "";
     const load = (/** @type {string} */ name) => import(new URL(name, new URL(main, location.href)).href);
     /** @type {typeof import("../pages/lib/preact.js")} */
@@ -136,4 +139,6 @@ export function renderInAnySteps(page, given) {
         .map((earlier) => `${JSON.stringify([earlier, later])}: ${htmlAfter([earlier, later])}`);
     });
   }, given.id);
+  await page.reload();
+  return differences;
 }

@@ -48,6 +48,7 @@ export async function forgetFailure(page) {
   await press(page, "Forget shop for globex/bob");
   await submit(page, "Forget");
   await see(page, "There are no connections.");
+  await seeInBar(page, "The failure of shop for globex/bob is forgotten.");
 }
 
 /** @type {Scenario} */

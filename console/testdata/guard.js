@@ -1,6 +1,6 @@
 // Scenarios for guard_test.go. They stop the page's clock before a button moves, so its pause lasts however slow the machine is.
 import assert from "node:assert/strict";
-import { assertAbsent, click, eventually, post, press, see, seeEqual, seeFinished, visit } from "./helpers.js";
+import { assertAbsent, click, eventually, post, press, see, seeEqual, seeFinished, seeText, visit } from "./helpers.js";
 import { approveButton, hold, openList, poll, refund } from "./layout.js";
 
 /** @import { Locator, Page } from "playwright-core" */
@@ -201,7 +201,13 @@ export async function clickTwice(page) {
   await stopClock(page);
   await page.mouse.click(...pointer);
   await cardOf(page, 1).waitFor({ state: "detached" });
-  await assertIgnored(button(page, "Approve"), () => page.mouse.click(...pointer));
+  const confirmation = "desk__refund is approved. Arguments: order: 1, amount: 15, currency: EUR, reason: broken.";
+  await page.mouse.move(...await centerOf(button(page, "Approve")));
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  await seeText(page.locator(".notification"), confirmation);
+  await page.mouse.click(...await centerOf(button(page, "Approve"))); // too slow for a double click
+  await seeText(page.locator(".notification"), confirmation + " Your next click was ignored, because the buttons had just moved.");
   await awaitEnd(page, first);
 }
 

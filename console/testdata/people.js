@@ -45,7 +45,7 @@ export async function stopAndRegenerate(page, given) {
   await page.reload();
   await page.locator("details.reasoning:not([open])").waitFor();
   await press(page, "Stop");
-  await see(page, "stopped");
+  await see(page, "cancelled");
   await page.getByRole("button", { name: "Edit", exact: true }).last().click();
   await page.getByLabel("Edited message").fill("second thoughts");
   await page.keyboard.press("Enter");

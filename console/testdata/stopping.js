@@ -45,7 +45,7 @@ export async function stopFromOtherVersion(page, given) {
   await seeCount(page.getByText("another version"), 0);
   await press(page, "Next version");
   await seeCalls(page, ["Hangunknown"]);
-  await see(page, "stopped");
+  await see(page, "cancelled");
 }
 
 /** @type {Scenario} */

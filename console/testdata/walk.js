@@ -165,7 +165,7 @@ async function clickTooLate(page, walk, n, label, operation) {
   await page.mouse.up();
   await stopClock(page, false);
   // The click has either been ignored, or has sent a decision.
-  await eventually(async () => assert.ok(decisionsOf(walk).length > 0 || await page.getByText("Nothing was decided").count() > 0));
+  await eventually(async () => assert.ok(decisionsOf(walk).length > 0 || await page.getByText(/Nothing was decided|Your next click was ignored/).count() > 0));
   await checkDecisions(page, walk);
 }
 
@@ -184,7 +184,7 @@ async function decideCalmly(page, walk, random, n) {
   });
   await button.waitFor({ state: "detached" });
   await checkDecisions(page, walk);
-  walk.result = /^bank__pay is (approved|denied)\.$/;
+  walk.result = /^bank__pay is (approved|denied)\. Arguments: /;
 }
 
 /**

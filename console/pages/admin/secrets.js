@@ -37,7 +37,7 @@ export function Secrets(props) {
         ["Actions", (secret) => isWritable(secret, caller) && [
           h(DialogButton, { title: `Replace ${secret.name}`, class: "small", content: editor(secret) }, "Replace"),
           confirmButton("Delete", secret.name, `This deletes ${describe(secret)}. Calls that need it will fail.`,
-            () => remove(route(secret), secret).then(() => notify(`Deleted ${describe(secret)}.`))),
+            () => remove(route(secret), secret).then(() => `Deleted ${describe(secret)}.`)),
         ], "actions"],
       ])));
 }

@@ -84,11 +84,11 @@ export const selectedTenant = ({ caller, params }) => params.tenant || (caller.r
 export const tenantLabel = (tenant) => (tenant ? h("strong", null, text(tenant)) : "all tenants");
 
 /**
- * Returns the field that names the tenant of a new item, unless a tenant is selected.
+ * Names the selected tenant, which a new item will belong to. If none is selected, it returns a field for the tenant.
  * @param {string | undefined} tenant @param {Caller} caller @param {() => void} onInput
  */
-export const tenantField = (tenant, caller, onInput) => !tenant &&
-  field("Tenant", h("input", { name: "tenant", list: "tenants", required: true, defaultValue: caller.scope.tenant, onInput }));
+export const tenantField = (tenant, caller, onInput) => (tenant ? h("p", null, "For the tenant ", tenantLabel(tenant), ".")
+  : field("Tenant", h("input", { name: "tenant", list: "tenants", required: true, defaultValue: caller.scope.tenant, onInput })));
 
 /**
  * Returns a warning if a tenant has no policy, or else "". The API accepts any name, so a mistyped one would create a tenant.

@@ -8,6 +8,7 @@ import { confirmation, useConfirmation } from "../ui/confirmation.js";
 import { DialogButton, Form, confirmButton, field, notify, valueOf, warn } from "../ui/controls.js";
 import { Page, empty, icon, loaded, notice, table } from "../ui/layout.js";
 import { block, facts, text } from "../ui/text.js";
+import { DependentSchedules } from "./dependents.js";
 import { diffBlock } from "./diff.js";
 import { effectsSummary, noAgents } from "./policyeffects.js";
 import { ifMatch, isPlatformAdmin, isWritable, remove, source, updated, useList } from "./shared.js";
@@ -100,7 +101,8 @@ export function Tenants({ caller, params: { before } }) {
       h(DialogButton, { title: `Edit ${tenant.name}`, class: "small", content: editor(tenant) }, "Edit"),
       isPlatformAdmin(caller) && confirmButton("Delete", tenant.name,
         `This deletes the policy of ${tenant.name} and its stored Specs, secrets and tokens, and denies it access. Its Runs are kept.`,
-        () => remove(route(tenant.name), tenant).then(() => notify(`Deleted the tenant ${tenant.name}.`))),
+        () => remove(route(tenant.name), tenant).then(() => `Deleted the tenant ${tenant.name}.`),
+        () => tenant.name !== "*" && h(DependentSchedules, { tenant: tenant.name, depends: () => true })),
     ];
   }
   return h(Page, { title: "Tenants", subtitle: "A policy limits a tenant's Specs, tools and spend.", actions },

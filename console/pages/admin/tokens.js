@@ -5,10 +5,11 @@ import { refresh } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { isGroupRole, roleOfGroup } from "../run/held.js";
 import { useConfirmation } from "../ui/confirmation.js";
-import { DialogButton, Form, confirmButton, copyButton, field, notify } from "../ui/controls.js";
+import { DialogButton, Form, confirmButton, copyButton, field } from "../ui/controls.js";
 import { Page, empty, icon, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { RelativeTime, block, text } from "../ui/text.js";
+import { DependentSchedules } from "./dependents.js";
 import { isAdmin, isWritable, remove, selectedTenant, tenantField, tenantLabel, unknownTenantWarning, updated, useTenantList } from "./shared.js";
 
 const lifetimes = [["30d", "In 30 days"], ["1d", "In 1 day"], ["90d", "In 90 days"], ["365d", "In 1 year"], ["", "Never"]];
@@ -60,7 +61,12 @@ export function Tokens(props) {
 function revokeButton(token) {
   const target = `the token ${token.name} of ${token.tenant}/${token.principal}`;
   return confirmButton("Revoke", token.name, `Requests with ${target} will be rejected. This cannot be undone.`,
-    () => remove(route(token.tenant) + path`/${token.name}`, token).then(() => notify(`Revoked ${target}.`)));
+    () => remove(route(token.tenant) + path`/${token.name}`, token).then(() => `Revoked ${target}.`),
+    () => h(DependentSchedules, {
+      tenant: token.tenant,
+      depends: (schedule) => (schedule.delegate ?? schedule.scope.principal) === token.principal,
+      condition: ", unless last saved or resumed with another token",
+    }));
 }
 
 /** @param {{tenant?: string, caller: Caller}} props */

@@ -16,7 +16,7 @@ import { editors, loadDraft, storeDraft } from "../unsaved.js";
 import { DraftChat } from "./draftchat.js";
 import { Reach } from "./reach.js";
 import { distinctSkills } from "./skills.js";
-import { TenantChoice, draftVisitNotice } from "./visitor.js";
+import { TenantChoice, draftVisitNotice, visitedTenant } from "./visitor.js";
 
 /** @import { Draft } from "../unsaved.js" */
 
@@ -84,7 +84,7 @@ function useDraft(caller, initial) {
 
 /** @param {{id: string, owner: string, caller: Caller, current?: SpecVersion}} props id is "" for a new agent. */
 export function Workbench({ id, owner, caller, current }) {
-  const [draft, change] = useDraft(caller, { owner, id });
+  const [draft, change] = useDraft(caller, { owner, id, visited: visitedTenant(caller, owner) });
   const original = useMemo(() => (current ? specYAML(current.json) : ""), [current?.version, current?.etag]);
   const start = original || (id ? template.replace("assistant", () => JSON.stringify(id)) : template);
   const text = draft.text ?? start;
@@ -131,8 +131,12 @@ export function Workbench({ id, owner, caller, current }) {
   // The dialog shows the differences and the warnings of the last check, so that must be one of the current text.
   const isVerdictCurrent = verdict.text === text || Boolean(verdict.error);
   const mayPublish = name && isChecked && isVerdictCurrent && !verdict.invalid && !taken;
+  async function discard() {
+    change(reset);
+    return "Your edits are discarded.";
+  }
   const actions = h("div", { class: "row" },
-    edited && confirmButton("Discard", "edits", `Your edits of ${id || "the new agent"} will be lost.`, async () => change(reset)),
+    edited && confirmButton("Discard", "edits", `Your edits of ${id || "the new agent"} will be lost.`, discard),
     h(DialogButton, { key: "publish", title: `Publish ${name || "the draft"}`, class: "primary small", disabled: !mayPublish, content: publish }, "Publish"));
   const tenantChoice = h("div", { class: "stack tenant" },
     caller.roles.includes("operator") && h(TenantChoice, {

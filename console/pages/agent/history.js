@@ -6,7 +6,7 @@ import { getDocuments, path, post, query, statusOf } from "../api.js";
 import { none, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
-import { DialogButton, confirmButton, notify, select } from "../ui/controls.js";
+import { DialogButton, confirmButton, select } from "../ui/controls.js";
 import { Panel, empty, loaded, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge } from "../ui/status.js";
@@ -30,7 +30,7 @@ export function History({ name, owner, current, caller, before }) {
     return [
       isAdmin(caller) && isStored && version !== current?.version && confirmButton("Publish again", short, `New Runs of ${name} will use the Version ${short}.`,
         () => post(path`/specs/${name}/rollback` + query({ tenant: owner }), { version }, ifMatch(current))
-          .then(() => notify(`Published the Version ${short} of ${name} again.`)), effects),
+          .then(() => `Published the Version ${short} of ${name} again.`), effects),
       isStored && current && h(DialogButton, { title: `Differences of ${short}`, class: "small", content: () => h(Differences, { spec: current, entry }) }, "Differences"),
       h(DialogButton, { title: `View ${short}`, class: "small", content: () => block(specYAML(json), "Definition") }, "View"),
     ];

@@ -1,11 +1,12 @@
 // One agent: its definition with a chat to try it, its tools, its recent Runs and its Versions.
+import { DependentSchedules } from "../admin/dependents.js";
 import { isAdmin, isWritable, remove, seesOthers, source } from "../admin/shared.js";
 import { specYAML } from "../admin/yaml.js";
 import { get, getDocuments, listRuns, path, query, statusOf } from "../api.js";
 import { useQuery } from "../hooks.js";
 import { Fragment, h } from "../lib/preact.js";
 import { agentLink, link } from "../router.js";
-import { confirmButton, notify } from "../ui/controls.js";
+import { confirmButton } from "../ui/controls.js";
 import { Page, Panel, empty, loaded, tabs } from "../ui/layout.js";
 import { block, code, facts } from "../ui/text.js";
 import { Problems } from "../views/problems.js";
@@ -60,10 +61,11 @@ export function AgentView({ id, caller, params }) {
   async function unpublish(spec) {
     await remove(path`/specs/${id}` + query({ tenant: owner }), spec);
     location.assign(link("/agents"));
-    notify(`Deleted ${target}.`);
+    return `Deleted ${target}.`;
   }
   const actions = [
-    published && isWritable(published, caller) && confirmButton("Delete", id, `This deletes ${target}. New Runs can no longer use it.`, () => unpublish(published)),
+    published && isWritable(published, caller) && confirmButton("Delete", id, `This deletes ${target}. New Runs can no longer use it.`, () => unpublish(published),
+      () => h(DependentSchedules, { tenant: owner, depends: (schedule) => schedule.spec === id })),
     usable && h("a", { class: "button", href: link("/chat", { agent: id }) }, "Open a chat"),
   ];
   return h(Page, { title: id || "New agent", status: published && source(published), subtitle, actions },
@@ -75,15 +77,17 @@ function Sections({ name, agent, caller, params }) {
   const { owner, usable, published } = agent;
   const canBuild = isAdmin(caller) && mayRead(caller, owner);
   if (!name) return canBuild ? h(Workbench, { key: owner, id: "", owner, caller }) : empty("Only an admin can create an agent.");
+  // Another tenant may have an agent of the same name.
+  const tenant = owner === "*" ? params.tenant : owner;
   /** @type {[id: string, label: string, content: false | undefined | (() => Children)][]} */
   const all = [
     ["definition", "Definition", canBuild ? () => h(Workbench, { key: owner, id: name, owner, caller, current: published })
       : published && (() => h(Panel, { title: "Definition" }, h("div", { class: "padded" }, block(specYAML(published.json), "Current definition"))))],
     ["tools", "Tools", (usable || (published && caller.roles.includes("operator"))) && (() => h(Tools, { name, owner, caller, params }))],
-    ["runs", "Runs", () => h(RecentRuns, { name, caller, tenant: params.tenant ?? (owner === "*" ? undefined : owner) })],
+    ["runs", "Runs", () => h(RecentRuns, { name, caller, tenant })],
     ["versions", "Versions", () => [
       mayRead(caller, owner) && h(History, { name, owner, current: published, caller, before: params.before }),
-      h(Results, { name, current: published ?? usable, caller, params }),
+      h(Results, { name, tenant, current: published ?? usable, caller, params }),
       published && skillsPanel(published),
     ]],
   ];
@@ -101,6 +105,6 @@ function RecentRuns({ name, caller, tenant }) {
   const runs = useQuery((signal) => listRuns({ spec: name, tenant, limit: recentRuns }, signal), [name, tenant], 5000);
   return h(Fragment, null,
     h(Problems, { filter: { spec: name, tenant }, range: "7d", caller }),
-    h(Panel, { title: seesOthers(caller) ? "Recent Runs" : "Your recent Runs", aside: h("a", { href: link("/runs", { spec: name }) }, "All of its Runs") },
+    h(Panel, { title: seesOthers(caller) ? "Recent Runs" : "Your recent Runs", aside: h("a", { href: link("/runs", { spec: name, tenant }) }, "All of its Runs") },
       loaded(runs, (rows) => (rows.length > 0 ? runTable(rows, false) : empty(seesOthers(caller) ? "This agent has no Runs yet." : "You have not run this agent yet.")))));
 }

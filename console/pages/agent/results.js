@@ -14,8 +14,8 @@ import { block, code, plain, time } from "../ui/text.js";
 
 const maxVersions = 200;
 
-/** @param {{name: string, current?: {tenant: string, version: string}, caller: Caller, params: Record<string, string>}} props */
-export function Results({ name, current, caller, params: { tenant, range: chosen } }) {
+/** @param {{name: string, tenant?: string, current?: {tenant: string, version: string}, caller: Caller, params: Record<string, string>}} props */
+export function Results({ name, tenant, current, caller, params: { range: chosen } }) {
   const range = ranges.find(({ id }) => id === chosen) ?? ranges[ranges.length - 1];
   const groups = useQuery((signal) => listGroups({ group_by: "version", tenant, spec: name, since: `${range.seconds}s`, limit: maxVersions }, signal),
     [tenant, name, range.id], 60_000);
@@ -24,7 +24,7 @@ export function Results({ name, current, caller, params: { tenant, range: chosen
   // An admin gets the totals of all users, but a list would have only the admin's own Runs.
   const totalsOnly = !seesAll && caller.roles.includes("admin");
   return h(Panel, { title: "Results by Version", aside }, loaded(groups, (rows) => (rows.length === 0 ? empty("The agent did not run in this period.") : [
-    comparison(name, rows, totalsOnly ? null : range.id, current, caller),
+    comparison(name, rows, totalsOnly ? null : { tenant, range: range.id }, current, caller),
     h("p", { class: "padded muted" },
       `Computed from ${seesAll || totalsOnly ? "stored Runs" : "your stored Runs"}. `,
       "Unlike on the Overview, drafts, sub-agents and gateway calls do not count as Runs or failures. Tokens and cost include sub-agents. ",
@@ -38,10 +38,10 @@ const ifFinished = (cell) => (group) => (group.finished > 0 ? cell(group) : none
 
 /**
  * @param {string} name @param {Group[]} versions
- * @param {string | null} range The time range of the links to Runs, or null for no links.
+ * @param {Params | null} selection The tenant and the time range of the links to Runs, or null for no links.
  * @param {{tenant: string, version: string} | undefined} current @param {Caller} caller
  */
-function comparison(name, versions, range, current, caller) {
+function comparison(name, versions, selection, current, caller) {
   const mayRead = caller.roles.includes("operator") || (caller.roles.includes("admin") && current?.tenant !== "*");
   /** @param {Group} group */
   const open = (group) => h(DialogButton, {
@@ -49,7 +49,7 @@ function comparison(name, versions, range, current, caller) {
   }, "Definition");
   /** @param {Group} group @param {Params} filter @param {Children} content */
   const runs = ({ version }, filter, content) =>
-    (range ? h("a", { class: "scores", href: link("/runs", { version, range, kind: "agent", ...filter }) }, content) : content);
+    (selection ? h("a", { class: "scores", href: link("/runs", { ...selection, version, kind: "agent", ...filter }) }, content) : content);
   return table(plain(`Versions of ${name}`), versions, (group) => group.version ?? "", [
     ["Version", (group) => h("div", { class: "row" },
       runs(group, {}, code(group.version?.slice(0, 8))), group.version === current?.version && badge("current", "good"), mayRead && open(group)), "main"],

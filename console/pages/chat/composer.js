@@ -45,12 +45,12 @@ const modes = [
 
 /**
  * @param {{
- *   send: (message: Message, typed: Typed) => void, stop?: () => Promise<unknown>, isStopping: boolean, hasModes: boolean,
+ *   send: (message: Message, typed: Typed) => void, stop?: () => Promise<unknown>, isStopping: boolean, isWorking: boolean, hasModes: boolean,
  *   focusKey?: string, children?: Children, unsent: import("../unsaved.js").Unsent,
- * }} props send puts a message in the outbox. stop is set while the agent is working, and hasModes if it works on the shown
- *   version. The box takes the focus whenever focusKey changes.
+ * }} props send puts a message in the outbox. stop is set until the agent has finished, and hasModes if it works on the shown
+ *   version. isWorking excludes an agent that waits or is stopping. The box takes the focus whenever focusKey changes.
  */
-export function Composer({ send, stop, isStopping, hasModes, focusKey, unsent, children }) {
+export function Composer({ send, stop, isStopping, isWorking, hasModes, focusKey, unsent, children }) {
   const box = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
   const failure = useResult(unsent);
@@ -112,8 +112,10 @@ export function Composer({ send, stop, isStopping, hasModes, focusKey, unsent, c
     submit("steer"); // the agent may be working although the page does not show that yet
   }
 
+  const stopAndFocus = stop && (() => stop().finally(() => box.current?.focus()));
+
   return h("form", { class: "composer", onSubmit }, errorBox(failure?.message), children,
-    h(SendingMessages, { place: unsent, onAction: () => box.current?.focus() }),
+    h(SendingMessages, { place: unsent, onAction: () => box.current?.focus(), stop: isWorking ? stopAndFocus : undefined }),
     h("div", { class: "composer-box" },
       fileChips("Attachments", unsent.files.map((file) => file.name), (position) => unsent.change({ files: unsent.files.toSpliced(position, 1) })),
       h("textarea", {
@@ -133,6 +135,6 @@ export function Composer({ send, stop, isStopping, hasModes, focusKey, unsent, c
         h("span", { class: "spacer" }),
         hasModes && h(Menu, { name: "Other ways to send", label: icon("ellipsis"), class: "modes" }, modes.map(([mode, name, effect]) =>
           h("button", { type: "button", class: "quiet", disabled: isEmpty(), onClick: () => submit(mode) }, h("strong", null, name), " ", h("span", null, effect)))),
-        stop && h(Button, { action: () => stop().finally(() => box.current?.focus()) }, icon("square"), isStopping ? "Stopping…" : "Stop"),
+        stopAndFocus && h(Button, { action: stopAndFocus }, icon("square"), isStopping ? "Stopping…" : "Stop"),
         h("button", { key: "send", class: "primary", "aria-label": "Send the message", title: "Send" }, icon("arrow-up")))));
 }

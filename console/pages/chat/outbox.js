@@ -2,6 +2,7 @@
 //
 // The messages of one composer are sent one at a time, in order. Each has an idempotency key, and stays until the runtime has
 // accepted or rejected it, or the user has withdrawn it. The outbox is stored in the tab, so a reload repeats the same request.
+// One case changes the order: while the agent works, a message without files may be "stop", so it overtakes an upload.
 // The runtime decides what a message does to a Run that works or waits.
 import { messageOf, sleep, statusOf } from "../api.js";
 import { browserZone } from "../format.js";
@@ -31,6 +32,7 @@ import { storeTitle } from "./title.js";
  * @property {string[]} fileNames @property {number} queuedAt
  * @property {boolean} mayHaveArrived Whether an attempt has ended without a verdict. From then on, the request must not change.
  * @property {boolean} [isPosting] @property {boolean} [isPaused] A paused message waits for the user.
+ * @property {boolean} [isUrgent] Whether it overtakes the uploads before it.
  * @property {string} [problem] Why the last attempt has failed.
  * @property {number} fraction The part that has left the browser, from 0 to 1. @property {number} movedAt When it last grew.
  * @property {AbortController} [sender] It is set while the message is being sent.
@@ -59,6 +61,9 @@ let owner;
 
 /** @type {WeakMap<Unsent, Entry[]>} The messages that have returned to each composer although they may have arrived. */
 const doubtful = new WeakMap();
+
+/** @type {WeakSet<Unsent>} The composers whose agent was working when the page last showed them. */
+const working = new WeakSet();
 
 /** The outbox's key of a user whose upload has returned to its composer although it may have arrived, and who has not been told. */
 let untold = "";
@@ -90,6 +95,7 @@ function storedForm(entry) {
     timeZone,
     fileNames,
     queuedAt,
+    isUrgent: entry.isUrgent,
     mayHaveArrived: entry.mayHaveArrived || Boolean(entry.isPosting),
   };
 }
@@ -99,14 +105,42 @@ function store() {
   if (owner) storeOrRemove(outboxKey(owner), stored.length > 0 && stored);
 }
 
-/** Stores and shows a change, and starts to send the first message of each composer. */
+/**
+ * Returns the messages of one composer that may be in flight.
+ * @param {Entry[]} queue
+ */
+function dueIn(queue) {
+  const [first] = queue;
+  const urgent = queue.find((entry) => entry.isUrgent);
+  return hasFiles(first) && urgent ? [first, urgent] : [first];
+}
+
+/**
+ * Returns a message, and the later ones that must not overtake it.
+ * @param {Entry} entry
+ */
+function withFollowers(entry) {
+  const queue = messagesAt(entry.place);
+  return queue.slice(queue.indexOf(entry)).filter((later) => entry.isUrgent || !later.isUrgent);
+}
+
+/** @param {Unsent} place @param {boolean} isWorking Whether the agent of its conversation has an unfinished Run. */
+export function noteWorking(place, isWorking) {
+  if (isWorking) working.add(place);
+  else working.delete(place);
+  if (isWorking && messagesAt(place).length > 0) update();
+}
+
+/** Stores and shows a change, and starts to send the messages that are due. */
 function update() {
+  // The user wants a queued message to be read later, so it keeps its position.
+  for (const entry of entries) entry.isUrgent ||= working.has(entry.place) && !hasFiles(entry) && entry.message.mode !== "queue";
   store();
   uploads.clear();
   for (const entry of entries.filter(hasFiles)) uploads.add(entry);
   announce();
-  for (const [first] of queues()) {
-    if (!first.sender && !first.isPaused) void send(first);
+  for (const entry of queues().flatMap(dueIn)) {
+    if (!entry.sender && !entry.isPaused) void send(entry);
   }
 }
 
@@ -230,7 +264,7 @@ function accept(entry, run) {
   const startsChat = !conversation && !draft;
   // The later messages were typed before this one had created its conversation or its version, and belong there too.
   for (const later of messagesAt(entry.place)) {
-    if (later.target.conversation !== conversation || later.mayHaveArrived) continue;
+    if (later.target.conversation !== conversation || later.mayHaveArrived || later.isPosting) continue;
     later.target = { draft: later.target.draft, conversation: run.conversation, after: later.target.after === after ? undefined : later.target.after };
     if (hasFiles(entry)) later.queuedAt = Date.now(); // the user expects an upload to take long
     if (startsChat && owner) later.place = unsentIn(owner, run.conversation);
@@ -254,8 +288,8 @@ function accept(entry, run) {
 function reject(entry, error, reason) {
   entry.isPosting = false;
   entry.onRejected?.(error);
-  takeBack(messagesAt(entry.place), entry.mayHaveArrived ? `${earlierDoubt} The last attempt failed: ${reason}` : reason);
-  if (entry.mayHaveArrived) refresh();
+  takeBack(withFollowers(entry), entry.mayHaveArrived ? `${earlierDoubt} The last attempt failed: ${reason}` : reason);
+  if (entry.mayHaveArrived || statusOf(error) === 404) refresh(); // the conversation may have been deleted
 }
 
 /**
@@ -312,10 +346,10 @@ export function resume(entry) {
 
 /**
  * Files are not stored, so a message with files cannot continue after a reload or a login. This returns each to its composer,
- * together with the messages behind it.
+ * together with the messages that wait for it.
  */
 export function takeBackUploads() {
-  const taken = queues().flatMap((queue) => (queue.some(hasFiles) ? queue.slice(queue.findIndex(hasFiles)) : []));
+  const taken = queues().flatMap((queue) => queue.filter(hasFiles).slice(0, 1).flatMap(withFollowers));
   takeBack(taken, "");
   if (owner && taken.some((entry) => entry.mayHaveArrived)) untold = outboxKey(owner);
   return taken;

@@ -1,8 +1,9 @@
 // The outbox's messages above their composer, each with its progress and a button to cancel it.
 import { useEvent, useNow } from "../hooks.js";
-import { h, useState } from "../lib/preact.js";
+import { Fragment, h, useState } from "../lib/preact.js";
 import { text } from "../ui/text.js";
 import { messagesAt, resume, withdraw } from "./outbox.js";
+import { notReceived } from "./waiting.js";
 
 /** @import { Unsent } from "../unsaved.js" */
 /** @import { Entry } from "./outbox.js" */
@@ -13,14 +14,20 @@ const textDelayMS = 1000;
 // After a 408, Chromium silently repeats the upload on each idle connection. That can take minutes, and reports no progress.
 const stallMS = 10_000;
 
-/** @param {{place: Unsent, onAction: () => void}} props onAction is called when the user selects a button, which then disappears. */
-export function SendingMessages({ place, onAction }) {
+/**
+ * @param {{place: Unsent, onAction: () => void, stop?: () => Promise<unknown>}} props onAction is called when the user selects a
+ *   button, which then disappears. stop is set while the agent is working.
+ */
+export function SendingMessages({ place, onAction, stop }) {
   const [, setVersion] = useState(0);
   useEvent("outbox", () => setVersion((n) => n + 1));
   const messages = messagesAt(place);
   const now = useNow(messages.length > 0 ? textDelayMS / 2 : 0);
   const isShown = messages.some((entry) => entry.fileNames.length > 0 || entry.problem || now - entry.queuedAt >= textDelayMS);
-  return isShown ? h("div", { class: "outbox" }, messages.map((entry) => card(entry, now, onAction))) : null;
+  if (!isShown) return null;
+  return h(Fragment, null,
+    h("div", { class: "outbox" }, messages.map((entry) => card(entry, now, onAction))),
+    stop && notReceived(messages.length, stop));
 }
 
 /** @param {Entry} entry */

@@ -2,7 +2,7 @@
 // which the next message continues.
 import { get, path, query, statusOf } from "../api.js";
 
-/** @typedef {{id: string, runs: Run[], line?: string[], title?: string}} Conversation The Runs are in the order of their start. */
+/** @typedef {{id: string, runs: Run[], line?: string[], title?: string, isMissing?: boolean}} Conversation The Runs are in the order of their start. */
 
 /**
  * Loads all pages of a conversation. It has no Runs and no line if the store does not support conversations.

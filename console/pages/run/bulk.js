@@ -161,7 +161,7 @@ function CallList({ loaded, caller, close, setOpen }) {
  * @param {{style?: string, isBusy: boolean, onClick: () => unknown, children?: Children}} props
  */
 function ListButton({ style, isBusy, onClick, children }) {
-  const guard = useGuard(true, warn);
+  const guard = useGuard(true);
   return h("button", {
     ref: guard.ref, type: "button", class: style, "aria-disabled": isBusy || guard.isInert,
     onClick: (/** @type {MouseEvent} */ click) => !isBusy && guard.permits(click) && onClick(),

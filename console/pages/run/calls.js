@@ -50,6 +50,15 @@ function excerptOf(json) {
 }
 
 /**
+ * Returns a sentence that tells a call from others of its tool, with a space before it. It is empty if the call has no arguments.
+ * @param {string} [json]
+ */
+export function argumentsNote(json = "{}") {
+  const excerpt = excerptOf(json).join(", ");
+  return excerpt && ` Arguments: ${excerpt}${excerpt.endsWith("…") ? "" : "."}`;
+}
+
+/**
  * A tool call, which opens to show the tool's exact name, the arguments and the result. A question has no excerpt, because the
  * conversation shows it in full.
  * @param {{

@@ -18,7 +18,7 @@ export class TooLate extends Error {}
  * Returns the record that has ended a wait of a Run, if there is one yet.
  * @param {Run} run @param {Wait} wait
  */
-async function findEnd(run, wait) {
+export async function findEnd(run, wait) {
   const records = await readRecords(run.run_id, run.seq);
   return records.find((record) => {
     if (record.type === "resumed" || record.type === "tool_call_finished") return record.call_id === wait.call_id;
@@ -78,7 +78,7 @@ function isSameDecision(end, { scope }, { operation, fields }) {
  * Says who has ended a wait, and how. It returns "" if no user has.
  * @param {RunRecord | undefined} end @param {Run} run @param {Wait} wait
  */
-function describeEnd(end, run, wait) {
+export function describeEnd(end, run, wait) {
   if ((end?.type !== "resumed" && end?.type !== "cancel_requested") || !end.by) return "";
   const isForeign = end.by_tenant && end.by_tenant !== run.scope.tenant;
   const by = isForeign ? scopeName({ tenant: String(end.by_tenant), principal: end.by }) : end.by;
@@ -95,6 +95,7 @@ function describeEnd(end, run, wait) {
  * @param {Run} run A state of the Run in which the wait was open. @param {Wait} wait @param {Caller} caller @param {Decision} decision
  */
 export async function sendDecision(run, wait, caller, decision) {
+  dispatchEvent(new CustomEvent("deciding", { detail: keyOfRequest(run, wait) }));
   const json = JSON.stringify({ call_id: wait.call_id, seen: run.seq, ...decision.fields });
   // Edited arguments are sent as typed, because parsing them would round large numbers.
   const body = decision.edited ? `${json.slice(0, -1)},"arguments":${decision.edited}}` : json;

@@ -4,15 +4,16 @@ import { h } from "../lib/preact.js";
 import { runLink, turnLink } from "../router.js";
 import { textOrJSON } from "../ui/json.js";
 import { icon } from "../ui/layout.js";
-import { Markdown } from "../ui/markdown.js";
+import { Markdown, StreamingMarkdown } from "../ui/markdown.js";
 import { person } from "../ui/person.js";
-import { badge, runBadge } from "../ui/status.js";
+import { badge, runBadge, statusName } from "../ui/status.js";
 import { block, code, facts, text, time } from "../ui/text.js";
 import { attachments, producedFiles } from "./parts.js";
 import { callRows, pendingRows } from "./rows.js";
 import { endedByMessage } from "./trace.js";
 
 /** @import { Files } from "./parts.js" */
+/** @import { Span } from "./trace.js" */
 /** @import { LiveRun } from "./stream.js" */
 
 /** @param {"user" | "bot"} symbol @param {Children} author @param {Children[]} notes @param {Children} content */
@@ -40,7 +41,7 @@ const steering = (run, received, note) => message("user", owner(run), [time(rece
  */
 
 /** @param {Run} run */
-const stateBadge = (run) => h("p", { class: "state" }, run.status === "aborted" ? badge("stopped") : runBadge(run));
+const stateBadge = (run) => h("p", { class: "state" }, runBadge(run));
 
 const tooLong = () => h("p", null, badge("too long, so this answer is incomplete"));
 
@@ -48,10 +49,10 @@ const tooLong = () => h("p", null, badge("too long, so this answer is incomplete
 const unfinishedWork = () => h("p", null, badge("reached a limit, so the work may be incomplete", "warn"));
 
 /**
- * Returns what the model had written when it was stopped.
- * @param {string | undefined} source @param {Files} files
+ * Returns what the model had written when its Run ended.
+ * @param {string | undefined} source @param {string} status That of the Run. @param {Files} files
  */
-const incomplete = (source, files) => source && [h(Markdown, { source, files }), h("p", null, badge("stopped, so this answer is incomplete"))];
+const incomplete = (source, status, files) => source && [h(Markdown, { source, files }), h("p", null, badge(`${statusName(status)}, so this answer is incomplete`))];
 
 /**
  * Returns a Run other than the page's, without its calls.
@@ -81,7 +82,7 @@ export function answers(run, { files, note }) {
       run.text && h(Markdown, { source: run.text, files }),
       run.text && run.status === "failed" && unfinishedWork(),
       run.reached_length_limit ? [h(Markdown, { source: run.incomplete_text ?? "", files }), tooLong()]
-        : incomplete(run.incomplete_text, files) || (run.status !== "completed" && stateBadge(run)),
+        : incomplete(run.incomplete_text, run.status, files) || (run.status !== "completed" && stateBadge(run)),
       producedFiles(run),
     ]),
   ];
@@ -133,9 +134,9 @@ export function responses(run, live, display) {
   return [...result, ...unread.map((received) => steering(run, received, live.trace.finished ? "left for the next Run" : "waits for the next turn"))];
 }
 
-/** @param {string | undefined} source @param {boolean} open */
-function reasoningOf(source, open) {
-  return source && h("details", { class: "reasoning", open }, h("summary", null, "Reasoning"), h(Markdown, { source }));
+/** @param {string | undefined} source @param {boolean} open @param {import("preact").FunctionComponent<{source: string}>} [Text] */
+function reasoningOf(source, open, Text = Markdown) {
+  return source && h("details", { class: "reasoning", open }, h("summary", null, "Reasoning"), h(Text, { source }));
 }
 
 /** @param {RunRecord} record @param {Run} run @param {LiveRun} live @param {Display} display */
@@ -147,10 +148,20 @@ function step(record, run, { trace }, { files, isRepeat }) {
   const question = trace.questions.get(record.seq);
   const call = trace.spans.find((span) => span.records.includes(record));
   return [
-    call && callRows(call, { run, trace, isRepeat }, connectionRequest(record, trace.records)),
-    question && [h("p", { class: "verbatim" }, text(question)), h("blockquote", { class: "answer verbatim" }, text(record.result))],
+    call && callRows(call, { run, trace, isRepeat }, question ? questionStatus(call) : connectionRequest(record, trace.records)),
+    question && h("p", { class: "verbatim" }, text(question)),
+    question && record.outcome === "ok" && h("blockquote", { class: "answer verbatim" }, text(record.result)),
     attachments(record.run_id, record.parts),
   ];
+}
+
+/**
+ * A question that ends without an answer in its form is no error. The user may have answered in the message box.
+ * @param {Span} call
+ */
+function questionStatus({ outcome, rule }) {
+  if (outcome === "ok") return undefined;
+  return { status: rule === "@message" ? "followed by a message" : "not answered" };
 }
 
 /**
@@ -195,15 +206,15 @@ function ending(run, { trace, draft, reasoning }, { files, collapsed, isRepeat }
   return [
     ...spans.filter((span) => span.kind === "tool" && !span.end).map((span) => callRows(span, { run, trace, isRepeat })),
     ...pendingRows({ run, trace }),
-    reasoningOf(reasoning, !draft && !collapsed),
-    draft && h(Markdown, { source: draft, files }),
+    reasoningOf(reasoning, !draft && !collapsed, StreamingMarkdown),
+    draft && h(StreamingMarkdown, { source: draft, files }),
     serverOutage(records),
     !finished && run.status === "running" && !isQueued(run) && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
     run.status === "suspended" && stateBadge(run),
     finished?.text && !(lastText && finished.text.trimEnd().endsWith(lastText)) && h(Markdown, { source: finished.text, files }),
     finished?.output && [h("h3", { class: "label" }, outputLabel), block(finished.output, outputLabel, textOrJSON)],
     finished?.state === "failed" && (finished.text || finished.output) && unfinishedWork(),
-    run.reached_length_limit ? tooLong() : incomplete(finished?.incomplete_text, files) || unsuccessful,
+    run.reached_length_limit ? tooLong() : incomplete(finished?.incomplete_text, finished?.state ?? run.status, files) || unsuccessful,
     ...producedFiles(run),
   ];
 }

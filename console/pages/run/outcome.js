@@ -9,9 +9,14 @@
  */
 export const isPutOff = ({ outcome, rule }) => outcome === "refused" && rule === "@message";
 
+const waitStatuses = { authorization: "waits for a login", approval: "waits for approval", input: "waits for an answer" };
+
 /** @param {Span} call @param {Trace} trace */
 export function callStatus(call, trace) {
   if (isPutOff(call)) return "put off for the new message";
+  if (call.isUnsent) return "not sent";
   if (call.outcome) return call.outcome;
-  return trace.records.some((record) => record.type === "cancel_requested") ? "stopping…" : "running";
+  if (trace.isCancelled) return "stopping…";
+  const reason = trace.waitOf(call);
+  return reason ? waitStatuses[reason] : "running";
 }

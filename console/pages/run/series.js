@@ -4,9 +4,11 @@ import { duration, plural, timestamp } from "../format.js";
 import { refresh, useNow } from "../hooks.js";
 import { Fragment, h } from "../lib/preact.js";
 import { Button, notify, select } from "../ui/controls.js";
-import { icon } from "../ui/layout.js";
+import { icon, notice } from "../ui/layout.js";
 import { code } from "../ui/text.js";
 import { decider } from "./decision.js";
+
+/** @import { Recent } from "./recent.js" */
 
 const usualCounts = [1, 5, 10, 20, 50, 100];
 const expiryCheckMS = 1000;
@@ -15,10 +17,28 @@ const expiryCheckMS = 1000;
 const lifetime = (seconds) => (seconds % 60 === 0 ? plural(seconds / 60, "minute") : duration(seconds * 1000));
 
 /**
+ * Counts the other waiting calls that a series would refuse. A write that follows a denied call of the same response is sent only
+ * with an approval of its own, and a series ends its wait for one.
+ * @param {Run} run @param {Wait} wait @param {Recent} [recent]
+ */
+export function stoppedBySeries(run, wait, recent) {
+  const records = recent?.records ?? [];
+  const position = records.findLastIndex((record) => record.type === "model_call_finished");
+  const response = records[position];
+  if (!wait.series || wait.class === "read-only" || response?.type !== "model_call_finished") return 0;
+  const denials = records.slice(position).flatMap((record) => (record.type === "resumed" && record.reason === "approval" && !record.approved ? record.call_id : []));
+  const ids = (response.tool_calls ?? []).map((call) => call.call_id);
+  const firstDenied = ids.findIndex((id) => denials.includes(id));
+  const isSibling = (/** @type {Wait} */ other) => other.call_id !== wait.call_id && other.name === wait.name && other.origin?.run_id === wait.origin?.run_id;
+  return firstDenied < 0 ? 0 : run.waits.filter((other) => other.series && isSibling(other) && ids.indexOf((other.origin ?? other).call_id) > firstDenied).length;
+}
+
+/**
  * Returns the controls with which an approver extends an approval, if the wait offers that.
  * @param {Wait} wait @param {number} calls It is 0 for an approval of only this call. @param {(calls: number) => void} setCalls
+ * @param {number} stopped The result of stoppedBySeries.
  */
-export function seriesChoice({ series: offer }, calls, setCalls) {
+export function seriesChoice({ series: offer }, calls, setCalls, stopped) {
   if (!offer) return null;
   const counts = [...usualCounts.filter((count) => count < offer.calls), offer.calls];
   const toggle = () => setCalls(calls > 0 ? 0 : counts[0]);
@@ -27,7 +47,9 @@ export function seriesChoice({ series: offer }, calls, setCalls) {
     // If this row appeared only with the tick, it would move Approve, which would then ignore the approver's next click.
     h("fieldset", { class: "row", disabled: calls === 0 },
       select("Number of calls", String(calls || counts[0]), counts.map((count) => [String(count), `Up to ${plural(count, "call")}`]), (count) => setCalls(Number(count))),
-      h("span", { class: "muted" }, `with any arguments, in this conversation, for ${lifetime(offer.seconds)}`)));
+      h("span", { class: "muted" }, `with any arguments, in this conversation, for ${lifetime(offer.seconds)}`)),
+    stopped > 0 && notice(`An earlier call of this response was denied. With a series, up to ${plural(stopped, "other waiting call")} of this tool will be refused, and not sent. `,
+      "To send them, approve each one without a series."));
 }
 
 /**

@@ -15,6 +15,7 @@ import { totalTokens } from "../format.js";
  * @property {string} [child] The Run that a call of a sub-agent started.
  * @property {boolean} [hasOnlyRead] Whether that Run has completed without a write.
  * @property {boolean} [hasInnerDecisions] Whether a call of that Run was approved or denied.
+ * @property {boolean} [isUnsent] Whether the Run was cancelled before it had sent the call.
  * @property {string} [callID]
  * @property {string} [title] @property {string} [class] Those of the call's tool.
  * @property {RecordOf<"resumed">[]} decisions The approvals and denials of the call.
@@ -88,6 +89,7 @@ export class Trace {
   /** @type {RunRecord[]} */ records = [];
   /** @type {RecordOf<"run_started"> | undefined} */ started;
   /** @type {RecordOf<"run_finished"> | undefined} */ finished;
+  isCancelled = false;
   /** The Run's own calls and usage. */
   totals = { modelCalls: 0, toolCalls: 0, tokens: 0, cost: 0 };
   /** The number of sub-agents that the Run has started, and the usage of the finished ones' subtrees. */
@@ -118,6 +120,15 @@ export class Trace {
     if (this.#servers.size < 2) return undefined;
     const matching = [...this.#servers].filter((server) => tool.startsWith(server.replace(/[^\w-]/g, "_") + "__"));
     return matching.toSorted((a, b) => b.length - a.length)[0];
+  }
+
+  /**
+   * Returns what a started call is waiting for, if anything.
+   * @param {Span} call
+   */
+  waitOf(call) {
+    const wait = this.#open.get("wait " + call.callID)?.records[0];
+    return wait?.type === "suspended" ? wait.reason : undefined;
   }
 
   /** The outcome of a gateway Run's call. */
@@ -154,7 +165,7 @@ export class Trace {
         Object.assign(this.#callsByChild.get(record.child) ?? {}, { hasOnlyRead: record.state === "completed" && !record.writes?.length });
         break;
       case "tool_call_finished":
-        this.#call(record);
+        this.#noteUnsent(this.#call(record), record);
         this.#noteQuestion(record);
         this.#close("call " + record.call_id, record, record.outcome);
         this.#close("wait " + record.call_id, record);
@@ -196,6 +207,7 @@ export class Trace {
         this.#event("Output rejected", record).outcome = "error";
         break;
       case "cancel_requested":
+        this.isCancelled = true;
         this.#event("Cancellation", record);
         break;
       case "run_finished":
@@ -307,11 +319,17 @@ export class Trace {
     }
   }
 
+  /** @param {Span} call @param {RecordOf<"tool_call_finished">} record */
+  #noteUnsent(call, { outcome, unsent }) {
+    const isDenied = call.decisions.at(-1)?.approved === false;
+    call.isUnsent = this.isCancelled && !isDenied && (outcome === "refused" || unsent);
+  }
+
   /** @param {RecordOf<"tool_call_finished">} record */
-  #noteQuestion({ call_id, seq, outcome }) {
+  #noteQuestion({ call_id, seq }) {
     const wait = this.#asked.get(call_id);
     this.#asked.delete(call_id);
-    const question = outcome === "ok" && wait?.input?.requests.question?.params.message;
+    const question = wait?.input?.requests.question?.params.message;
     if (question) this.questions.set(seq, question);
   }
 

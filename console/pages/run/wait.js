@@ -10,12 +10,14 @@ import { RelativeTime, code, facts, text } from "../ui/text.js";
 import { Approval } from "./approval.js";
 import { userMessages } from "./briefing.js";
 import { Bulk } from "./bulk.js";
+import { argumentsNote } from "./calls.js";
 import { reportTooLate, sendDecision } from "./decide.js";
 import { AnswerForm } from "./elicitation.js";
 import { isOwn, keyOfRequest, linkIfReadable, originLink, toolOf } from "./held.js";
 import { useRecent } from "./recent.js";
 import { hasLostSeries } from "./seriesends.js";
 import { isForClient } from "./trace.js";
+import { useVanishingNotice } from "./vanished.js";
 
 /** @import { Decision } from "./decide.js" */
 
@@ -48,6 +50,7 @@ export function waitCards(run, waits, caller, inChat) {
 function WaitCard({ run, wait, caller, inChat }) {
   const id = useId();
   const recent = useRecent(run, wait);
+  const markInUse = useVanishingNotice({ run, wait, caller, inChat });
   const ref = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => {
     const card = ref.current;
@@ -70,13 +73,16 @@ function WaitCard({ run, wait, caller, inChat }) {
     if (!decision) return false;
     await sendDecision(run, wait, caller, decision).then((putOff) => {
       body.decidedExpiry = wait.expires_at;
-      if (putOff) warn(putOff);
-      else notify(inChat ? "" : confirmation); // a chat shows the decision itself, but the error of an earlier attempt must disappear
+      const call = wait.reason === "approval" ? argumentsNote(decision.edited ?? wait.arguments) : "";
+      if (putOff) warn(putOff + call);
+      else notify(inChat ? "" : confirmation + call); // a chat shows the decision itself, but the error of an earlier attempt must disappear
     }, reportTooLate);
     refresh();
     return true;
   }
-  return h("article", { ref, class: "panel wait", "aria-labelledby": id },
+  // An editor takes the focus when it opens, so its card is in use before the user has typed.
+  const onFocusIn = (/** @type {Event} */ event) => /** @type {Element} */ (event.target).matches("input, textarea") && markInUse();
+  return h("article", { ref, class: "panel wait", "aria-labelledby": id, onInput: markInUse, onFocusIn },
     h("div", { class: "panel-head" },
       h("h2", { id, class: "row", tabIndex: -1 }, heading(run, wait, inChat)),
       facts(originLink(run, wait),

@@ -60,12 +60,12 @@ function Row({ span, axis, expanded = false }) {
   const length = (span.end ?? axis.end) - span.start;
   const [left, right] = [span.start, span.start + length].map((time) => 100 * axis.position(time));
   const shortened = span.kind === "wait" && axis.shortened.some(({ from, to }) => from < span.start + length && span.start < to);
-  const problem = span.outcome !== "ok" && !isPutOff(span) && span.outcome;
+  const problem = span.outcome !== "ok" && !isPutOff(span) && !span.isUnsent && span.outcome;
   const progress = !span.end && axis.progress.get(span.callID ?? "");
   return h("li", { "data-kind": span.kind, "data-failed": Boolean(problem), "data-running": !span.end, "data-shortened": shortened },
     h("button", { class: "span", "aria-expanded": open, onClick: () => setOpen(!open) },
       h("span", { class: "name", title: plain(span.name) }, icon(icons[span.kind]), exact(span.name), problem && statusBadge(problem),
-        isPutOff(span) && statusBadge("put off")),
+        isPutOff(span) ? statusBadge("put off") : span.isUnsent && statusBadge("not sent")),
       h("span", { class: "track" }, h("i", { style: { left: `${left}%`, width: `${right - left}%` } })),
       h("span", { class: "number muted" }, span.kind !== "event" && duration(length))),
     h("div", { class: "note" }, note(span), causeOf(span), progress && h("p", { class: "row" },

@@ -53,7 +53,7 @@ function BottomBar({ isWarning, children }) {
  * }} props
  */
 export function Button({ action, singleClick, isGuarded, ...props }) {
-  const guard = useGuard(isGuarded, warn);
+  const guard = useGuard(isGuarded);
   const { busy, run } = useAction("bar");
   /** @param {MouseEvent} event */
   function onClick(event) {
@@ -152,7 +152,7 @@ function submitOnControlEnter(event) {
  * @param {{submit: Submit, label: string, danger?: boolean, isGuarded?: boolean, extra?: Children, children?: Children}} props
  */
 export function Form({ submit, label, danger, isGuarded, extra, children }) {
-  const guard = useGuard(isGuarded, warn);
+  const guard = useGuard(isGuarded);
   const { busy, error, run } = useAction();
   /** @param {Event} event */
   function onSubmit(event) {
@@ -226,7 +226,8 @@ export function DialogButton({ title, content, ...props }) {
 
 /**
  * Returns a button that asks for confirmation before a destructive action.
- * @param {string} verb @param {string} subject @param {string} consequence @param {() => Promise<unknown>} action
+ * @param {string} verb @param {string} subject @param {string} consequence
+ * @param {() => Promise<string>} action It returns the sentence that reports its result.
  * @param {() => Children} [details] @param {import("./layout.js").IconName} [symbol] It replaces the verb on the button.
  */
 export function confirmButton(verb, subject, consequence, action, details, symbol) {
@@ -234,7 +235,7 @@ export function confirmButton(verb, subject, consequence, action, details, symbo
   const content = (close) => h(Form, {
     label: verb, danger: true, extra: h("button", { type: "button", autofocus: true, onClick: close }, "Cancel"),
     async submit() {
-      await action();
+      notify(await action());
       close();
       refresh();
       setTimeout(focusTitle); // the opener's row is about to disappear

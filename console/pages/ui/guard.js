@@ -2,6 +2,7 @@
 // button under the pointer then belongs to another request. So a guarded button is inert for a moment whenever it has appeared
 // or moved on the screen. Only its position counts, and not what has changed it.
 import { useLayoutEffect, useRef, useState } from "../lib/preact.js";
+import { reportIgnoredClick } from "../result.js";
 
 const pauseMS = 1000;
 
@@ -29,6 +30,7 @@ const measureAll = () => watched.forEach(measure);
 const mutations = new MutationObserver(measureAll);
 /** @type {ReturnType<typeof setInterval> | undefined} */
 let timer;
+let decidedAt = -Infinity;
 
 // A phone may stop the timers of a hidden page.
 document.addEventListener("visibilitychange", measureAll);
@@ -106,9 +108,8 @@ function watch(button) {
  * Guards a button, which must get ref, and look disabled while isInert is set. Its handler must do nothing unless permits
  * returns true. If the button's subject changes while it stays in place, give its component a new key.
  * @param {boolean | undefined} isGuarded Without it, every event is permitted.
- * @param {(message: string) => void} warn Tells the user that an event was ignored.
  */
-export function useGuard(isGuarded, warn) {
+export function useGuard(isGuarded) {
   const ref = useRef(/** @type {HTMLButtonElement | null} */ (null));
   const [isInert, render] = useState(true);
   const button = useRef(/** @type {Watched} */ ({ ref, movedAt: 0, isInert, render })).current;
@@ -116,14 +117,13 @@ export function useGuard(isGuarded, warn) {
   /** @param {Event} event A click, which a tap or a key also causes, or the submission of a form. */
   function permits(event) {
     if (!isGuarded) return true;
+    // The first half of a double click has had its result, or has closed something that covered the button.
+    if (event instanceof MouseEvent && event.detail > 1) return false;
     measure(button);
     ref.current?.toggleAttribute("data-ignored", button.isInert);
-    if (button.isInert) {
-      warn("Nothing was decided, because the button had just appeared or moved. Check the request, and decide again.");
-      return false;
-    }
-    // The first half of a double click may have closed something that covered the button.
-    return !(event instanceof MouseEvent && event.detail > 1);
+    if (button.isInert) reportIgnoredClick(decidedAt);
+    else decidedAt = performance.now();
+    return !button.isInert;
   }
   return { ref, isInert: Boolean(isGuarded) && isInert, permits };
 }

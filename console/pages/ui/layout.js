@@ -74,13 +74,26 @@ export function loaded({ data, error }, show) {
 }
 
 /**
+ * Returns the widths of a table's columns. Each gets what its content needs, and the main one gets the rest. If that is too much,
+ * the widest ones wrap.
+ * @param {(string | undefined)[]} styles
+ */
+function tracksOf(styles) {
+  /** @type {Record<string, string>} */
+  const tracks = { main: "minmax(11rem, 1fr)", actions: "fit-content(30rem)" };
+  const other = styles.includes("main") ? "fit-content(18rem)" : "auto";
+  return styles.map((style = "") => tracks[style] ?? other).join(" ");
+}
+
+/**
  * Returns a table. On a narrow screen, each row becomes a card of labelled values.
  * @template T
  * @param {string} label @param {T[]} rows @param {(row: T) => string} key
  * @param {[title: string, cell: (row: T) => Children, style?: "main" | "number" | "actions"][]} columns
  */
 export function table(label, rows, key, columns) {
-  return h("div", { class: "table", tabIndex: 0, role: "group", "aria-label": label }, h("table", null,
+  const gridTemplateColumns = tracksOf(columns.map(([, , style]) => style));
+  return h("div", { class: "table", tabIndex: 0, role: "group", "aria-label": label }, h("table", { style: { gridTemplateColumns } },
     h("thead", null, h("tr", null, columns.map(([title, , style]) => h("th", { scope: "col", class: style }, title)))),
     h("tbody", null, rows.map((row) => h("tr", { key: key(row) },
       columns.map(([title, cell, style]) => h("td", { class: style, "data-label": title }, cell(row))))))));

@@ -14,8 +14,14 @@ const tones = {
   write: "warn", destructive: "bad",
 };
 
+/**
+ * The API calls a cancelled Run "aborted", but its action, its error and its status before that all say "cancel".
+ * @param {string} status
+ */
+export const statusName = (status) => (status === "aborted" ? "cancelled" : status);
+
 /** @param {string} status A Run's status, a call's outcome or a tool's class. */
-export const statusBadge = (status) => badge(status, tones[status]);
+export const statusBadge = (status) => badge(statusName(status), tones[status]);
 
 /** @type {Record<string, string>} */
 const dependencies = {
@@ -33,7 +39,7 @@ export const dependency = (name) => dependencies[name] ?? name;
  */
 export function runBadge(run, outcome) {
   if (outcome && outcome !== "ok") return badge(outcome === "unknown" ? "outcome unknown" : outcome, "bad");
-  if (run.has_unknown_write && isFinished(run)) return badge(`${run.status}, unknown write`, run.status === "failed" ? "bad" : "warn");
+  if (run.has_unknown_write && isFinished(run)) return badge(`${statusName(run.status)}, unknown write`, run.status === "failed" ? "bad" : "warn");
   if (run.waits_for === "conversation") return badge("queued", "warn");
   if (run.waits_for) return badge(`waiting for ${dependency(run.waits_for)}`, "warn");
   return run.status === "suspended" ? badge(`waiting for ${run.reason}`, "warn") : statusBadge(run.status);

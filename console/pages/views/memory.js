@@ -41,7 +41,7 @@ export function Memory({ caller, params: { user } }) {
       ["Actions", (file) => [
         h(DialogButton, { title: `Open ${file.path}`, class: "small", content: (close) => h(Editor, { file, headers, close }) }, "Open"),
         confirmButton("Delete", file.path, `The agents with the memory ${file.memory} will forget what ${file.path} says about ${(isDelegate && user) || caller.scope.principal}.`,
-          () => request("DELETE", route(file), { headers: { ...headers, "If-Match": `"${file.version}"` } }).then(() => notify(`Deleted ${file.path}.`))),
+          () => request("DELETE", route(file), { headers: { ...headers, "If-Match": `"${file.version}"` } }).then(() => `Deleted ${file.path}.`)),
       ], "actions"],
     ]))));
 }

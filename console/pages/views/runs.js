@@ -9,7 +9,7 @@ import { downloadCase, scoreBadges } from "../run/feedback.js";
 import { Button, DialogButton, Form, Search, field, select } from "../ui/controls.js";
 import { Page, empty, icon, loaded, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
-import { badge, elapsed, failureReason, isFinished, nextAttempt, runBadge } from "../ui/status.js";
+import { badge, elapsed, failureReason, isFinished, nextAttempt, runBadge, statusName } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
 import { byIDOnly, search } from "./search.js";
 import { userFilter } from "./userfilter.js";
@@ -36,7 +36,7 @@ export function Runs({ caller, params }) {
   return h(Page, { title: "Runs", subtitle: ownOnlyNote(caller, "Runs") },
     h("div", { class: "row toolbar crowded" },
       h(Search, { label: caller.encrypted ? byIDOnly.label : "Search text or ID", value: q }),
-      select("Status", failed ? failures : status, [["", "Any status"], [failures], ...statuses.map((name) => [name])],
+      select("Status", failed ? failures : status, [["", "Any status"], [failures], ...statuses.map((name) => [name, statusName(name)])],
         (value) => setParams(value === failures ? { status: "", failed: "true" } : { status: value, failed: "" })),
       filter("Agent", "spec", "Any agent", specs.map(({ name }) => [name])),
       filter("Kind", "kind", "Any kind", [["agent", "Agent Runs"], ["gateway", "Gateway calls"], ["child", "Sub-agent Runs"]]),

@@ -1,10 +1,12 @@
 // The schedules that the signed-in user may read, or those of the user whom a delegate names.
+import { diffBlock } from "../admin/diff.js";
 import { useEditableList } from "../admin/shared.js";
 import { actingFor, listSpecs, path, query, request, statusOf } from "../api.js";
 import { none, scopeName } from "../format.js";
 import { newIdempotencyKey, refresh, useIdempotency, useQuery } from "../hooks.js";
-import { h, useRef } from "../lib/preact.js";
+import { h, useRef, useState } from "../lib/preact.js";
 import { runLink, setParams } from "../router.js";
+import { confirmation } from "../ui/confirmation.js";
 import { Button, DialogButton, Form, confirmButton, field, notify } from "../ui/controls.js";
 import { Page, empty, loaded, noSpecs, notice, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
@@ -14,7 +16,8 @@ import { block, code, plain, text, time, zonedTime } from "../ui/text.js";
 /** @typedef {{time: string, run_id?: string, status: string, reason?: string, warning_codes?: string[]}} ScheduledTime */
 /**
  * @typedef {{id: string, scope: Scope, spec: string, input: string, metadata?: object, cron?: string, at?: string, time_zone: string,
- *   overlap: string, catch_up: string, status: string, paused_reason?: string, expires_at?: string, next: string[], recent: ScheduledTime[]}} Schedule
+ *   overlap: string, catch_up: string, status: string, paused_reason?: string, cannot_run?: string, delegate?: string,
+ *   expires_at?: string, next: string[], recent: ScheduledTime[]}} Schedule
  */
 
 const pollMS = 5000;
@@ -27,6 +30,15 @@ const outcome = ({ run_id: id, status }) => (id && status !== "starting" ? h("a"
  * @param {Schedule} schedule
  */
 const describe = ({ spec, scope, input }) => `the schedule of ${spec} for ${scopeName(scope)}, “${input.slice(0, 80)}”`;
+
+/** @param {Schedule} schedule */
+function stateOf({ status, paused_reason: reason, cannot_run: obstacle, expires_at: expiry }) {
+  if (obstacle) return [badge("cannot run", "bad"), h("p", { class: "muted" }, text(obstacle))];
+  return [
+    badge(status, status === "paused" ? "warn" : "neutral"),
+    reason ? h("p", { class: "muted" }, text(reason)) : expiry && h("p", { class: "muted" }, "expires ", time(expiry)),
+  ];
+}
 
 /** @param {ViewProps} props */
 export function Schedules({ caller, params: { user, tenant, before } }) {
@@ -51,20 +63,20 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
     const route = path`/schedules/${schedule.id}`;
     const owns = schedule.scope.tenant === ownScope.tenant && schedule.scope.principal === ownScope.principal;
     const mayStop = owns || caller.roles.includes("admin");
-    /** @param {string} label @param {string} verb */
-    const button = (label, verb) => h(Button, {
+    /** @param {string} label @param {string} verb @param {string} done */
+    const button = (label, verb, done) => h(Button, {
       key: verb, class: "small", "aria-label": `${label} ${schedule.id}`, singleClick: true,
-      action: () => request("POST", `${route}/${verb}`, { headers }).then(refresh),
+      action: () => request("POST", `${route}/${verb}`, { headers }).then(() => notify(`${done} ${describe(schedule)}.`)).finally(refresh),
     }, label);
     return [
       h(DialogButton, { title: `History of ${schedule.id}`, class: "small", content: () => history(schedule) }, "History"),
       owns && h(RunNow, { key: "run", schedule, headers }),
-      mayStop && schedule.status === "active" && button("Pause", "pause"),
-      owns && schedule.status === "paused" && button("Resume", "resume"),
-      owns && schedule.status === "active" && schedule.expires_at && button("Renew", "resume"),
+      mayStop && schedule.status === "active" && button("Pause", "pause", "Paused"),
+      owns && schedule.status === "paused" && button("Resume", "resume", "Resumed"),
+      owns && schedule.status === "active" && (schedule.expires_at || schedule.cannot_run) && button("Renew", "resume", "Renewed"),
       owns && h(DialogButton, { title: `Edit ${schedule.id}`, class: "small", content: (close) => h(Editor, { schedule, headers, close }) }, "Edit"),
       mayStop && confirmButton("Delete", schedule.id, `This deletes ${describe(schedule)}. It will start no more Runs. Its Runs are kept.`,
-        () => request("DELETE", route, { headers }).then(() => notify(`Deleted ${describe(schedule)}.`))),
+        () => request("DELETE", route, { headers }).then(() => `Deleted ${describe(schedule)}.`)),
     ];
   }
 
@@ -82,11 +94,8 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
       ["Spec", ({ spec, input }) => [text(spec), h("p", { class: "muted" }, text(input.slice(0, 80)))], "main"],
       ["Owner", ({ scope }) => person(scope, listed === "*" ? undefined : "bare")],
       ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : at && zonedTime(at, zone))],
-      ["Status", ({ status, paused_reason: reason, expires_at: expiry }) => [
-        badge(status, status === "paused" ? "warn" : "neutral"),
-        reason ? h("p", { class: "muted" }, text(reason)) : expiry && h("p", { class: "muted" }, "expires ", time(expiry)),
-      ]],
-      ["Next", (schedule) => (schedule.next.length > 0 ? zonedTime(schedule.next[0], schedule.time_zone) : none)],
+      ["Status", stateOf],
+      ["Next", (schedule) => (schedule.next.length > 0 && !schedule.cannot_run ? zonedTime(schedule.next[0], schedule.time_zone) : none)],
       ["Latest", ({ recent }) => (recent.length > 0 ? outcome(recent[0]) : none)],
       ["Actions", actions, "actions"],
     ]), pager(before, next)]));
@@ -129,18 +138,36 @@ const choice = (name, values, chosen) => h("select", { name }, values.map((value
 const line = (name, defaultValue) => h("input", { name, autocomplete: "off", defaultValue });
 
 /**
- * Creates a schedule, or replaces the settings of one and keeps its metadata.
+ * Returns what the editor can change, with a line for each setting.
+ * @param {Schedule} schedule
+ */
+const settingsOf = ({ spec, input, cron = "", at = "", time_zone: zone, overlap, catch_up: catchUp }) =>
+  `Spec: ${spec}\nInput: ${input}\nCron: ${cron}\nSingle time: ${at}\nTime zone: ${zone}\nOverlap: ${overlap}\nCatch up: ${catchUp}\n`;
+
+/**
+ * Creates a schedule, or replaces the settings of one and keeps its metadata. If the settings have changed since the editor opened,
+ * the user must first accept the loss of that change.
  * @param {{schedule?: Schedule, headers: Record<string, string>, close: () => void}} props
  */
-function Editor({ schedule, headers, close }) {
+function Editor({ schedule: listed, headers, close }) {
+  const [schedule] = useState(listed); // a poll must not change the fields
+  const opened = schedule ? settingsOf(schedule) : "";
+  const [replaced, setReplaced] = useState(opened);
   const specs = useQuery(listSpecs, []);
   const onlyOnce = useIdempotency();
   return loaded(specs, (published) => (published.length === 0 ? noSpecs() : h(Form, {
     label: "Save",
     async submit(values) {
-      const body = { ...values, metadata: schedule?.metadata };
-      if (schedule) await request("PUT", path`/schedules/${schedule.id}`, { body, headers });
-      else await request("POST", "/schedules", { body, headers: { ...headers, ...onlyOnce(body) } });
+      if (schedule) {
+        const route = path`/schedules/${schedule.id}`;
+        /** @type {Schedule} */
+        const current = await (await request("GET", route, { headers })).json();
+        setReplaced(settingsOf(current));
+        if (![opened, replaced].includes(settingsOf(current))) return;
+        await request("PUT", route, { body: { ...values, metadata: current.metadata }, headers });
+      } else {
+        await request("POST", "/schedules", { body: values, headers: { ...headers, ...onlyOnce(values) } });
+      }
       notify(`Saved the schedule of ${values.spec}.`);
       close();
       refresh();
@@ -152,5 +179,7 @@ function Editor({ schedule, headers, close }) {
   field("Single time", line("at", schedule?.at), ["Instead of cron, as in ", code("2030-01-31T08:00:00+01:00"), "."]),
   field("Time zone", line("time_zone", schedule?.time_zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone)),
   field("Overlap", choice("overlap", ["queue", "skip", "allow"], schedule?.overlap), "What happens while an earlier Run is unfinished."),
-  field("Catch up", line("catch_up", schedule?.catch_up ?? "1h"), "How late a Run may start after downtime."))));
+  field("Catch up", line("catch_up", schedule?.catch_up ?? "1h"), "How late a Run may start after downtime."),
+  replaced !== opened && confirmation(replaced, "This schedule has changed since you opened it. Saving undoes the changes below, unless you make them here too.",
+    "Replace the changed schedule", diffBlock(opened, replaced, "Changes since you opened it")))));
 }

@@ -1,14 +1,14 @@
 // The servers of the published Specs, their failing connections, and the caller's connection to each.
-import { seesOthers } from "../admin/shared.js";
+import { isAdmin, seesOthers } from "../admin/shared.js";
 import { TenantChoice, scopeIn, visitedTenant } from "../agent/visitor.js";
 import { get, listConnections, path, post, query } from "../api.js";
 import { authorize } from "../consent.js";
 import { plural } from "../format.js";
 import { refresh, useAction, useQuery } from "../hooks.js";
-import { h, useState } from "../lib/preact.js";
+import { h, useRef, useState } from "../lib/preact.js";
 import { agentLink, link, setParams } from "../router.js";
 import { isOwn } from "../run/held.js";
-import { confirmButton, notify } from "../ui/controls.js";
+import { confirmButton } from "../ui/controls.js";
 import { Page, Panel, empty, errorBox, loaded, noSpecs } from "../ui/layout.js";
 import { badge, connectionBadge, failingBadge, failingFor, failingServers, isFailing, lastTried, latestFirst, problemOf } from "../ui/status.js";
 import { RelativeTime, code, facts, text } from "../ui/text.js";
@@ -37,7 +37,7 @@ export function useServers(caller, tenant) {
     const connection = own?.toSorted(latestFirst)[0]; // one with a replaced credential stays listed for some minutes
     // A test's result is about one Version in one tenant, so a row starts afresh when either changes.
     const key = JSON.stringify([server.name, spec.version, visited]);
-    return h(ServerRow, { key, spec: spec.name, server, visited, connection, stored, failing: failing.get(server.server_id) });
+    return h(ServerRow, { key, caller, spec: spec.name, server, visited, connection, stored, failing: failing.get(server.server_id) });
   }
   /** @param {Spec} spec */
   const list = (spec) => h("ul", { class: "list" },
@@ -80,8 +80,21 @@ function unlistedFailures(servers) {
       facts(code(failing[0].url)), failure(failing)))));
 }
 
-/** @param {{spec: string, server: Server, visited?: string, connection?: Connection, stored?: StoredGrant, failing?: Connection[]}} props */
-function ServerRow({ spec, server, visited, connection, stored, failing }) {
+/**
+ * Returns why a test has failed. The runtime's advice for a missing secret names a file that only an operator can edit.
+ * @param {Failure} error @param {Caller} caller
+ */
+function explain({ kind, message }, caller) {
+  if (kind !== "CredentialNotFound" || caller.roles.includes("operator")) return message;
+  const advice = isAdmin(caller) ? "Add it under Administration, Secrets, and test again." : "Ask an admin of your tenant to add it.";
+  return `A secret that this server needs is missing. ${advice}`;
+}
+
+/** @param {Connection} [connection] */
+const checkedAt = (connection) => Date.parse(connection?.checked_at ?? "") || 0;
+
+/** @param {{caller: Caller, spec: string, server: Server, visited?: string, connection?: Connection, stored?: StoredGrant, failing?: Connection[]}} props */
+function ServerRow({ caller, spec, server, visited, connection, stored, failing }) {
   const { busy, error, success, run } = useAction();
   // A test can fail before it reaches a connection, as when the secret is missing. The connection then keeps a status that is out of date.
   const [outdated, setOutdated] = useState(/** @type {Connection | undefined} */ (undefined));
@@ -94,7 +107,7 @@ function ServerRow({ spec, server, visited, connection, stored, failing }) {
     /** @type {Probe} */
     const probe = await post(path`/specs/${spec}/servers/${server.name}/probe` + query({ in_tenant: visited }));
     setOutdated(probe.error ? connection : undefined);
-    if (probe.error) throw new Error(probe.error.message);
+    if (probe.error) throw new Error(explain(probe.error, caller));
     const warnings = (probe.warnings ?? []).map((warning) => ` Warning: ${warning}.`);
     return `The server is reachable and has ${plural(probe.tool_count, "tool")}.${warnings.join("")}`;
   }
@@ -105,10 +118,14 @@ function ServerRow({ spec, server, visited, connection, stored, failing }) {
   }
   async function disconnect() {
     await post(connection?.grant ? path`/connections/${connection.id}/disconnect` : path`/grants/${stored?.id ?? ""}/disconnect`);
-    notify(`${server.name} is disconnected, and its authorization is deleted.`);
+    return `${server.name} is disconnected, and its authorization is deleted.`;
   }
   const consent = async () => ((await authorize(spec, server.name)) ? "" : "The server is already authorized.");
   const failsForCaller = connection && isFailing(connection);
+  // A success is out of date once anyone's connection has failed since. Both times are the runtime's.
+  const workedAt = useRef(0);
+  if (!failsForCaller) workedAt.current = Math.max(workedAt.current, checkedAt(connection));
+  const hasFailedSince = failsForCaller || failing?.some((other) => checkedAt(other) > workedAt.current);
   const problem = !error && (failsForCaller ? !failing && problemOf(connection) : connection?.grant?.why);
   const testFailed = outdated !== undefined && outdated.checked_at === connection?.checked_at;
   const own = connection ? connectionBadge({ ...connection, failing: connection.failing || testFailed }) : badge("not connected yet");
@@ -127,5 +144,5 @@ function ServerRow({ spec, server, visited, connection, stored, failing }) {
         grant && confirmButton("Disconnect", server.name, `This deletes your authorization of ${server.name}, and interrupts your calls in flight to it.`, disconnect))),
     failing && failure(failing),
     problem && h("p", { class: "problem" }, text(problem)),
-    h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? (success && !failsForCaller && text(success))));
+    h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? (success && !hasFailedSince && text(success))));
 }

@@ -66,7 +66,7 @@ function leaf(one, caller) {
     notify(`${subject} now lists ${plural(tools, "tool")}.`);
     refresh();
   }
-  const close = () => post(path`/connections/${one.id}/reconnect`);
+  const close = (/** @type {string} */ result) => () => post(path`/connections/${one.id}/reconnect`).then(() => result);
   const problem = problemOf(one);
   return h("li", { key: one.id, class: "connection" },
     h("div", null,
@@ -83,7 +83,9 @@ function leaf(one, caller) {
     h("div", { class: "row" },
       canManage && !isClosed(one) && h(Button, { class: "small", "aria-label": plain(`Refresh the tools of ${subject}`), action: refreshTools }, "Refresh"),
       canManage && scope.principal && (isClosed(one)
-        ? confirmButton("Forget", subject, `The failure of ${subject} is no longer shown, although the server may still be down.`, close)
-        : confirmButton("Reconnect", subject, `This closes the connection to ${subject}, and interrupts its calls in flight. The next call opens a new one.`, close))),
+        ? confirmButton("Forget", subject, `The failure of ${subject} is no longer shown, although the server may still be down.`,
+          close(`The failure of ${subject} is forgotten.`))
+        : confirmButton("Reconnect", subject, `This closes the connection to ${subject}, and interrupts its calls in flight. The next call opens a new one.`,
+          close(`The connection to ${subject} is closed. The next call opens a new one.`)))),
     problem && (isFailing(one) || grant?.why ? h("p", { class: "problem" }, text(problem)) : h("p", { class: "muted" }, "Earlier error: ", text(problem))));
 }

@@ -3,7 +3,7 @@ import { get, query, request } from "../api.js";
 import { none, scopeName } from "../format.js";
 import { refresh, useIdempotency, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
-import { DialogButton, Form, field } from "../ui/controls.js";
+import { DialogButton, Form, field, notify } from "../ui/controls.js";
 import { Panel, errorBox, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge } from "../ui/status.js";
@@ -70,6 +70,7 @@ function Correction({ total, close }) {
     async submit({ difference, reason }) {
       const body = { tenant, rule, top_level, per_user, principal, period, difference: Number(difference), reason };
       await request("POST", "/totals/correct", { body, headers: onlyOnce(body) });
+      notify(`Corrected ${rule} of ${scopeName(scopeOf(total))} by ${amount(body.difference)}.`);
       close();
       refresh();
     },
