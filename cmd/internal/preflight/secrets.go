@@ -2,8 +2,6 @@ package preflight
 
 import (
 	"errors"
-	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
@@ -24,11 +22,7 @@ type unsetSecrets struct {
 // lacksTokensFile reports whether a clone of a project lacks the tokens file, which git ignores like the secrets file.
 // Where the secrets file exists, the files are a deployment's, and a missing tokens file is a mistake.
 func lacksTokensFile(d *deployment.Deployment) bool {
-	if !d.LacksSecretsFile || d.Config.HTTP == nil || d.Config.HTTP.Tokens == "" {
-		return false
-	}
-	_, err := os.Stat(d.Config.HTTP.Tokens)
-	return errors.Is(err, fs.ErrNotExist)
+	return d.LacksSecretsFile && d.Config.HTTP != nil && deployment.IsLeftOutOfCheckout(d.Config.HTTP.Tokens)
 }
 
 // missingFileNotes names the private files that the check had to do without.
