@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/bounded"
 	"github.com/psych-systems/psych-go/internal/base/membudget"
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
@@ -145,7 +144,7 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 // readAll reads a whole JSON body, up to the response size limit. hint is the response's Content-Length, or -1.
 func (a *idleReader) readAll(hint int64) ([]byte, *Fault) {
 	x := a.exchange
-	a.body = &rawjson.BodyReader{Body: a.body, OnComplete: func() { a.timeout = min(a.timeout, drainTimeout) }}
+	a.stopAfterReply()
 	source := a.charged()
 	// If the length is known, bounded.ReadAll allocates the whole buffer before it reads anything. So charge the memory
 	// budget for all of it in advance, with the idle timer stopped in case that has to wait.

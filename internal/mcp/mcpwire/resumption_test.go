@@ -2,6 +2,7 @@ package mcpwire_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -144,6 +145,21 @@ func TestCallTool_AcceptsAWholeReplyWhoseResponseStaysOpen(t *testing.T) {
 			if _, err := call(t.Context(), s, "part"); err == nil || time.Since(start) < 10*time.Second {
 				t.Errorf("%s: after %s, a part of a reply gave %v", version, time.Since(start), err)
 			}
+		}
+	})
+}
+
+func TestCallTool_WaitsForAReplyThatFollowsANotificationInOneBody(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		p := newPeer(t, modern)
+		p.handle("slow", func(w http.ResponseWriter, r *request) {
+			raw(http.StatusOK, "application/json", `{"jsonrpc":"2.0","method":"notifications/message","params":{"data":"working"}}`+"\n")(w, r)
+			time.Sleep(5 * time.Second)
+			fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":%s}`, id(r), okResult)
+		})
+		s := connect(t, p, func(o *mcpwire.Options) { o.IdleTimeout = 10 * time.Second })
+		if text, err := call(t.Context(), s, "slow"); err != nil || text != "ok" {
+			t.Errorf("got %q, %v", text, err)
 		}
 	})
 }
