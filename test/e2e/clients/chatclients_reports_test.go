@@ -30,17 +30,18 @@ func TestCompletions_HaveOnlyTheFinalResponse(t *testing.T) {
 
 func TestRun_OffersAReportBesideACall(t *testing.T) {
 	report := strings.Repeat("Sales rose. ", 50) + "That is all."
-	for _, test := range []struct{ final, text, interim string }{
-		{"Saved.", "Saved.", report},
-		{"", report, ""},
-		{"\n\n", report, ""},
+	for _, test := range []struct{ beside, final, text, interim string }{
+		{report, "Saved.", "Saved.", report},
+		{report, "", report, ""},
+		{report, "\n\n", report, ""},
+		{"Looking.", "\n\n", "\n\n", "Looking."},
 	} {
 		f := newChatFixture(t)
 		f.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
 			if slices.ContainsFunc(request.Messages, func(message mcptest.ModelMessage) bool { return message.Role == "tool" }) {
 				return mcptest.Say(test.final)
 			}
-			return mcptest.Say(report).And(mcptest.ModelCall{ID: "a", Name: "shop__find", Arguments: "{}"})
+			return mcptest.Say(test.beside).And(mcptest.ModelCall{ID: "a", Name: "shop__find", Arguments: "{}"})
 		})
 		got := f.do("ann", completions, `{"model":"support","messages":[{"role":"user","content":"report"}]}`)
 		equal(t, "the completion", gjson.Get(got.body, "choices.0.message.content").Str, test.text)
