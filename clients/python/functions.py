@@ -372,7 +372,7 @@ def accepts_a_form_without_fields() -> None:
 
     def record(request: httpx.Request) -> httpx.Response:
         sent.append(json.loads(request.content)["answer"])
-        return httpx.Response(200, json={})
+        return httpx.Response(200, json={"run_id": "run_1"})
 
     api = psych_client.Client(URL, TOKEN, http=httpx.Client(transport=httpx.MockTransport(record))).api
     for params in ({}, {"mode": "form"}, {"mode": "url"}):
