@@ -42,14 +42,15 @@ func (w *waiter) catchUpEnd(now time.Time) (_ time.Time, isLimited bool) {
 	return end, end.Before(w.deadline())
 }
 
-// observeOutage updates w.serverDownSince for a retry that was recorded at a time.
+// observeOutage updates w.serverRetriesSince and w.serverDownSince for a retry that was recorded at a time.
 func (w *waiter) observeOutage(retry journal.RetryScheduled, at time.Time) {
-	switch {
-	case retry.Dependency != journal.DependencyMCPServer:
-	case retry.RateLimited:
+	if retry.Dependency != journal.DependencyMCPServer {
+		return
+	}
+	w.serverRetriesSince = cmp.Or(w.serverRetriesSince, at)
+	w.serverDownSince = cmp.Or(w.serverDownSince, at)
+	if retry.RateLimited {
 		w.serverDownSince = time.Time{}
-	case w.serverDownSince.IsZero():
-		w.serverDownSince = at
 	}
 }
 
