@@ -21,17 +21,22 @@ func (f *Facts) holdsIndirectly(condition Condition) (details string, holds bool
 	if details, holds := f.holdsWithDefaults(condition); holds {
 		return details, true
 	}
-	return f.holdsForSubAgent(condition)
+	for _, subAgent := range f.subAgents {
+		if details, holds := f.holdsForSubAgent(condition, subAgent); holds {
+			return details, true
+		}
+	}
+	return "", false
 }
 
-// holdsForSubAgent evaluates a condition with the name of the calling sub-agent as spec. It skips a condition that does not
-// have that name, because spec != 'billing' must not deny the sub-agents of billing.
-func (f *Facts) holdsForSubAgent(condition Condition) (details string, holds bool) {
-	if f.subAgent == "" || !slices.Contains(condition.Compared("spec"), f.subAgent) {
+// holdsForSubAgent evaluates a condition with subAgent as spec, which names the calling sub-agent or one that it works for. It
+// skips a condition that does not have that name, because spec != 'billing' must not deny the sub-agents of billing.
+func (f *Facts) holdsForSubAgent(condition Condition, subAgent string) (details string, holds bool) {
+	if !slices.Contains(condition.Compared("spec"), subAgent) {
 		return "", false
 	}
 	own := &Facts{Call: f.Call, Spent: f.Spent}
-	own.Spec = f.subAgent
+	own.Spec = subAgent
 	holds, err := condition.Holds(own)
 	if holds || err != nil {
 		details = own.details(err)
@@ -43,7 +48,7 @@ func (f *Facts) holdsForSubAgent(condition Condition) (details string, holds boo
 	if !holds {
 		return "", false
 	}
-	return strings.TrimSuffix("the sub-agent is "+f.subAgent+"; "+details, "; "), true
+	return strings.TrimSuffix("the sub-agent is "+subAgent+"; "+details, "; "), true
 }
 
 // holdsWithDefaults evaluates a condition with the schema's defaults in place of the arguments that the call omits.
@@ -56,12 +61,12 @@ func (f *Facts) holdsWithDefaults(condition Condition) (details string, holds bo
 	effective.Arguments = withDefaults(f.Arguments, defaults)
 	holds, err := condition.Holds(effective)
 	f.Spent = effective.Spent
-	if effective.Exhausted {
-		return effective.details(err), true
+	if err != nil {
+		// A default may have another type, as "auto" has in args.limit > 100. Failing closed would then stop each call that omits
+		// the argument. Any other error fails closed as usual, so that omitting stage is no way to pass "500" as an amount.
+		holds = !areAllDefaults(effective.FailedArguments, defaults)
 	}
-	// An error usually means that the default has another type, as "auto" has in args.limit > 100. The caller cannot correct
-	// that, so failing closed would stop each call that omits the argument.
-	if !holds || err != nil {
+	if !holds {
 		return "", false
 	}
 	var phrases []string
@@ -69,7 +74,20 @@ func (f *Facts) holdsWithDefaults(condition Condition) (details string, holds bo
 		value := truncate.Bytes(string(omitted.value), maxErrorBytes)
 		phrases = append(phrases, fmt.Sprintf("%s is omitted, and its default is %s", omitted.name, value))
 	}
+	if err != nil {
+		phrases = append(phrases, effective.details(err))
+	}
 	return strings.Join(phrases, "; "), true
+}
+
+// areAllDefaults reports whether there are any names, and each has one of the defaults.
+func areAllDefaults(names []string, defaults []argumentDefault) bool {
+	for _, name := range names {
+		if !slices.ContainsFunc(defaults, func(omitted argumentDefault) bool { return omitted.name == name }) {
+			return false
+		}
+	}
+	return len(names) > 0
 }
 
 // ReadsDefault reports whether the verdict on a call may depend on a default in the tool's input schema.

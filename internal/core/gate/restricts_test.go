@@ -50,6 +50,16 @@ func TestDecide_RestrictingRulesSeeDefaults(t *testing.T) {
 		{isLive + ` && args.name == 'shop'`, `{"name":"blog"}`, false},
 		// A caller cannot escape by making the second evaluation too costly.
 		{isLive + ` && args.items.exists(a, args.items.exists(b, a + b == 0))`, manyItems, true},
+		// Nor by making it fail in another way, with which the rule would apply if stage were sent.
+		{isLive + ` && args.name > 100`, `{"name":"500"}`, true},
+		{isLive + ` && args.name > 100`, `{}`, true},
+		{isLive + ` && args.name == 'shop'`, `{"Name":"shop"}`, true},
+		{isLive + ` && args.name`, `{"name":"true"}`, true},
+		{isLive + ` && args.items.exists(a, a > 100)`, `{"items":["500"]}`, true},
+		{isLive + ` && args.items.exists(a, a > 100)`, `{"items":"500"}`, true},
+		{isLive + ` && metadata.team == 'ops'`, `{}`, true},
+		{`has(args.count) && args.name > args.count`, `{"name":"900"}`, true},
+		{isLive + ` && args.name > 100`, `{"stage":"test","name":"500"}`, false},
 
 		// These only test whether the call has the argument.
 		{`has(args.force)`, `{}`, false},
@@ -63,6 +73,21 @@ func TestDecide_RestrictingRulesSeeDefaults(t *testing.T) {
 		{`has(args.cc) && args.cc != ['ann']`, `{}`, false},
 		{`has(args.owner) && args.owner != 'ann'`, `{}`, false},
 		{`has(args.limit) && args.limit > 100`, `{}`, false},
+		{`has(args.limit) && args.limit == 100`, `{}`, false},
+		{`has(args.limit) && args.limit in [1, 2]`, `{}`, false},
+		{`has(args.limit) && int(args.limit) > 100`, `{}`, false},
+		{`has(args.limit) && args.limit * 2 > 100`, `{}`, false},
+		{`has(args.limit) && args.limit.exists(a, a > 100)`, `{}`, false},
+		{`has(args.limit) && !args.limit.all(a, a <= 100)`, `{}`, false},
+		{`args.?limit.orValue([]).exists(a, a > 100)`, `{}`, false},
+		{`has(args.limit) && has(args.limit.rows)`, `{}`, false},
+		{`has(args.limit) && args.limit.rows > 100`, `{}`, false},
+		{`has(args.limit) && args.limit`, `{}`, false},
+		{`has(args.limit) && !args.limit`, `{}`, false},
+		{`has(args.limit) ? args.limit > 100 : false`, `{}`, false},
+		{`args.?limit.orValue(0) > 100`, `{}`, false},
+		{`args.name == 'shop' && has(args.limit) && args.limit > 100`, `{"name":"shop"}`, false},
+		{`args.name == 'shop' || has(args.limit) && args.limit > 100`, `{"name":"blog"}`, false},
 		{`has(args.options.stage) && args.options.stage == 'live'`, `{"options":{}}`, false},
 		{`has(args.stage) && !trusted(args.stage)`, `{}`, false},
 	} {
@@ -80,6 +105,22 @@ func TestDecide_RestrictingRulesSeeDefaults(t *testing.T) {
 	}
 	if got := decideBy(t, isLive, journal.VerdictAsk, omitting); got.Because != `the rule r (stage is omitted, and its default is "live")` {
 		t.Errorf("the approver reads %q", got.Because)
+	}
+}
+
+func TestDecide_RestrictingRulesSeeTheSubAgentsAboveTheCaller(t *testing.T) {
+	started := &journal.RunStarted{Spec: "payer", Parent: &journal.Parent{RootSpec: "desk", ViaSpecs: []string{"claims", "review"}}}
+	call := gate.NewCall(&journal.State{Started: started}, "", nil).Of(deployment("", "", `{}`).Tool, []byte(`{}`))
+	for when, applies := range map[string]bool{
+		`spec == 'claims'`:              true,
+		`spec == 'review'`:              true,
+		`spec == 'loans'`:               false,
+		`spec != 'desk'`:                false,
+		`!(spec in ['desk', 'claims'])`: false,
+	} {
+		if got := decideBy(t, when, journal.VerdictDeny, call); (got.Rule == "r") != applies {
+			t.Errorf("%s: %+v", when, got)
+		}
 	}
 }
 

@@ -124,6 +124,7 @@ func (d Delegation) Start(parent spec.Version, deadline time.Time) (journal.RunS
 	}
 	if above := d.Parent.Parent; above != nil {
 		link.Root = above.Root
+		link.ViaSpecs = append(slices.Clip(above.ViaSpecs), d.Parent.Spec)
 		link.Limits = slices.Clip(above.Limits)
 	}
 	if limits := parent.Limits(); limits.MaxTokens > 0 || limits.MaxCost > 0 {

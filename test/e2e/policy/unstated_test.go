@@ -67,6 +67,25 @@ func TestRules_StopAnAgentAsASubAgent(t *testing.T) {
 	}
 }
 
+func TestRules_StopTheSubAgentsOfASubAgent(t *testing.T) {
+	t.Parallel()
+	c := newCRM(t, true)
+	c.configure(bindCustomer + `rules: [{name: stop, tools: ["crm__*"], when: "spec == 'claims'", then: deny}]`)
+	for name, customers := range map[string][]string{"claims": nil, "loans": {"acme"}} {
+		version, task := c.script("direct", "orders", `{}`)
+		for _, above := range []string{name, "desk"} {
+			nested := version.Spec()
+			version = harness.Agent(t, func(s *spec.Spec) {
+				s.Name = above
+				s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &nested}}
+			})
+			task = harness.Steps(`helper {"task":` + quoted(task) + `}`)
+		}
+		c.run(version, task)
+		c.wantCustomers(customers...)
+	}
+}
+
 // missingProtections returns the subjects of a Run's warnings with the code protection_missing.
 func (n *node) missingProtections(id string) (subjects []string) {
 	result, err := n.runtime.Runs().Get(n.t.Context(), id)

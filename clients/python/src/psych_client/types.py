@@ -481,6 +481,7 @@ class Parent(TypedDict):
     agent: str
     root: str
     root_spec: NotRequired[str]
+    via_specs: NotRequired[list[str]]
     root_seq: NotRequired[int]
     declined: NotRequired[list[str]]
     deadline: NotRequired[str]
