@@ -6,7 +6,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/psych-systems/psych-go/internal/tenant/config"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
@@ -55,4 +58,54 @@ func TestContentKey_IsNotAppliedByCommandsThatExecuteNoRuns(t *testing.T) {
 			t.Fatalf("after %s, a command without the key printed %q", step.command, stderr)
 		}
 	}
+}
+
+func TestRewrite_PrintsStepsThatKeepTheRuns(t *testing.T) {
+	t.Parallel()
+	dir := keyedDirectory(t)
+	runIn(t, dir, "run", "agent.yaml", "--input", "Remember this.")
+	stdout, stderr := runIn(t, dir, "rewrite", "--to", "sqlite:new.db", "--plain")
+	if !regexp.MustCompile(`(?s)indexing: .*checking: .*copying: .*verifying: `).MatchString(stderr) || !strings.Contains(stdout, "verified 1 Run") {
+		t.Fatalf("the rewrite printed %q and %q", stdout, stderr)
+	}
+	for _, name := range []string{"runs.db", "runs.db-wal", "runs.db-shm"} {
+		testfail.On(t, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	testfail.On(t, os.Rename(filepath.Join(dir, "new.db"), filepath.Join(dir, "runs.db")))
+	if stdout, stderr := runIn(t, dir, "runs", "ls", "--search", "remember", "--config", "plain.yaml"); !strings.Contains(stdout, "run_") {
+		t.Errorf("a search in the plain store printed %q and %q", stdout, stderr)
+	}
+}
+
+func TestRewrite_MovesOnlyTheTokenStoreThatItHasCopied(t *testing.T) {
+	database := func(name string) config.Store {
+		return config.Store{Kind: config.Postgres, URL: "postgres://db/" + name}
+	}
+	const setStore = `- Set store to "postgres://db/new".` + "\n"
+	for tokens, want := range map[config.Store]string{
+		{}:                                       setStore,
+		{Kind: config.SQLite, Path: "tokens.db"}: setStore,
+		database("old"):                          `- Set store and token_store to "postgres://db/new".` + "\n",
+		database("logins"):                       setStore + "- Change token_store only if it names the same database as the old store. Logins in another database were not copied.\n",
+	} {
+		var out strings.Builder
+		(&program{out: &out}).printNewDatabase(database("old"), tokens, database("new"))
+		if out.String() != want {
+			t.Errorf("with the token store %+v, the steps are %q", tokens, out.String())
+		}
+	}
+}
+
+func TestCountProgress_PrintsOnceInEachInterval(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		var notes strings.Builder
+		progress := (&program{err: &notes}).countProgress("%d rows")
+		for count := range 10 {
+			progress(count)
+			time.Sleep(progressInterval / 4)
+		}
+		if want := "runtime: note: 4 rows\nruntime: note: 8 rows\n"; notes.String() != want {
+			t.Errorf("the notes are %q, want %q", notes.String(), want)
+		}
+	})
 }

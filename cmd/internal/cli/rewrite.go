@@ -88,11 +88,7 @@ func (p *program) rewriteStore(ctx context.Context, d *deployment.Deployment, fl
 		old := terminal.Printable(d.JournalPath())
 		fmt.Fprintf(p.out, "- Move %s away with its -wal and -shm files, and rename %s to %[1]s.\n", old, terminal.Printable(target.Path))
 	} else {
-		settings := "store"
-		if d.Config.TokenStore.Kind == config.Postgres {
-			settings = "store and token_store"
-		}
-		fmt.Fprintf(p.out, "- Set %s to %q.\n", settings, pgurl.WithoutPasswords(target.URL))
+		p.printNewDatabase(d.Config.Store, d.Config.TokenStore, target)
 	}
 	if flags.plain {
 		fmt.Fprintln(p.out, "- Remove secrets.content_key and secrets.former_content_keys.")
@@ -101,4 +97,18 @@ func (p *program) rewriteStore(ctx context.Context, d *deployment.Deployment, fl
 	}
 	p.note("the old store and its backups stay as readable as they were, until you delete them")
 	return nil
+}
+
+// printNewDatabase says which settings must name the rewritten PostgreSQL database. A token store in another database was not
+// copied, so changing its setting would lose every login. Two different URLs may still name one database.
+func (p *program) printNewDatabase(old, tokens, target config.Store) {
+	address := pgurl.WithoutPasswords(target.URL)
+	if tokens.URL == old.URL {
+		fmt.Fprintf(p.out, "- Set store and token_store to %q.\n", address)
+		return
+	}
+	fmt.Fprintf(p.out, "- Set store to %q.\n", address)
+	if tokens.Kind == config.Postgres {
+		fmt.Fprintln(p.out, "- Change token_store only if it names the same database as the old store. Logins in another database were not copied.")
+	}
 }
