@@ -3,6 +3,7 @@ package storage_test
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -107,6 +108,19 @@ func TestEncryptedStore_GetsNoKeyWithWhiteSpace(t *testing.T) {
 		s := l.open(inBlock)
 		must(s.Rekey(t.Context()))
 		expect(t, "the records", len(must(s.Read(t.Context(), "waiting", 0))), 1)
+	})
+}
+
+func TestRekey_ReportsItsProgress(t *testing.T) {
+	eachLocation(t, func(t *testing.T, l *location) {
+		fill(t, l.open(), "1")
+		var counts []int
+		encrypter := storeext.InternalOf(l.open(contentKey)).(storeext.Encrypter)
+		converted := must(encrypter.RekeyWithProgress(t.Context(), func(count int) { counts = append(counts, count) }))
+		counts = slices.Compact(counts)
+		if len(counts) < 3 || !slices.IsSorted(counts) || counts[len(counts)-1] != converted {
+			t.Errorf("the progress of %d rows was %v", converted, counts)
+		}
 	})
 }
 

@@ -176,6 +176,17 @@ func TestRewrite_NamesDamageAndDropsItOnlyIfAllowed(t *testing.T) {
 	})
 }
 
+func TestRewrite_LeavesTheRunsOfANewerReleaseAlone(t *testing.T) {
+	eachSystem(t, func(t *testing.T, create func(*testing.T) *location) {
+		old, target := create(t), create(t)
+		fillForRewrite(t, old.open(contentKey), "1")
+		must(old.Exec(`UPDATE runs SET format = 999 WHERE run_id = 'run1'`))
+		options := rewriting(old, target, &otherKey, contentKey)
+		options.DropsDamaged = true
+		expectFailure(t, rewrite(t, options), failure.KindSpecInvalid, "a newer version of this program has written 1 Run")
+	})
+}
+
 func TestRewrite_PublishesOnlyWhatItHasVerified(t *testing.T) {
 	eachSystem(t, func(t *testing.T, create func(*testing.T) *location) {
 		old, target := create(t), create(t)

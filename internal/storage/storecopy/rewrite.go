@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/units"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -38,7 +39,7 @@ type destination interface {
 }
 
 // Rewrite copies a journal, and a token store in the same database, to a new database of the same system. The copy has a new data
-// key, or none. After an error, the source is as it was and no process can use the target. Another call starts over.
+// key, or none. After an error, the source has all its data and no process can use the target. Another call starts over.
 //
 // Each encryption of a value differs, so the checksums cover the rows that a plain store would have. Those of the target come from
 // reading it back with its content key.
@@ -89,6 +90,9 @@ type rewriter struct {
 
 func (r *rewriter) run(ctx context.Context) error {
 	from := r.copier.from
+	if err := from.checkFormats(ctx); err != nil {
+		return err
+	}
 	if err := r.check(ctx); err != nil {
 		return err
 	}
@@ -101,6 +105,18 @@ func (r *rewriter) run(ctx context.Context) error {
 	}
 	// The source is retired first, so that a crash cannot leave two stores that do the same pending work.
 	return r.to.publish(ctx, r.copier, r.NewKey != nil, func() error { return from.retire(ctx, r.Note) })
+}
+
+// checkFormats fails if a newer release has written Runs, as before a rollback. That release may seal or key values that this one
+// does not know. A rewrite would omit them or leave them under the old key, and its verification would not notice.
+func (s *source) checkFormats(ctx context.Context) error {
+	var newer int
+	err := s.journal.Query(ctx, sqljournal.Into(&newer), `SELECT count(*) FROM psych_journal.runs WHERE format > $1`, journalformat.Current)
+	if err != nil || newer == 0 {
+		return err
+	}
+	return rejection("cannot rewrite %s, because a newer version of this program has written %s in it; run the command with that version",
+		s.journal.path, units.Plural(newer, "Run"))
 }
 
 // check decrypts the whole source, and computes its checksums.

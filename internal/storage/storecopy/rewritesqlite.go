@@ -43,7 +43,7 @@ func newFileDestination(path string) (destination, error) {
 func (d *fileDestination) checkUnused() error {
 	for _, path := range []string{d.path, d.path + "-wal", d.path + "-journal"} {
 		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-			return rejection("%s exists. If an earlier rewrite finished, it is ready to use; otherwise name a new file", path)
+			return rejection("%s exists, so name a new file. The result of an earlier rewrite lacks whatever the old store has received since", path)
 		}
 	}
 	return nil
