@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -67,6 +70,43 @@ func TestKeyWatch_ReportsEachChangeOnce(t *testing.T) {
 			if logged := logs.TakeAll(); (e.ContentKeyWarning() != "") != step.warns || len(logged) != step.logged {
 				t.Errorf("%s: the warning is %q, and the log has %v", step.name, e.ContentKeyWarning(), logged)
 			}
+		}
+	})
+}
+
+// replaceable is a durable store whose server a test can replace.
+type replaceable struct {
+	journal.Store
+
+	server atomic.Int64
+}
+
+func (*replaceable) Durable() bool { return true }
+
+func (r *replaceable) ServerID(context.Context) (int64, error) { return r.server.Load(), nil }
+
+func TestKeyWatch_ChecksAfterAFailover(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		store := &replaceable{Store: memory.New(0)}
+		e := newEngine(Config{Store: store, Logger: zap.NewNop()})
+		defer e.end()
+		rotated := &keyedStore{stored: "second", configured: "first"}
+		e.keyWatch = &keyWatch{store: rotated, keys: rotated.keys, logger: zap.NewNop(), wake: make(chan struct{}, 1)}
+		if err := e.wrapStore(); err != nil {
+			t.Fatal(err)
+		}
+		e.Commits.Start(nil)
+		defer e.Commits.Stop()
+		go e.keyWatch.run(t.Context())
+
+		time.Sleep(keyCheckInterval / 4)
+		if e.ContentKeyWarning() != "" {
+			t.Fatal("the key was checked without a failover")
+		}
+		store.server.Add(1)
+		time.Sleep(keyCheckInterval / 4)
+		if e.ContentKeyWarning() == "" {
+			t.Error("the key was not checked after the failover")
 		}
 	})
 }
