@@ -68,8 +68,11 @@ func TestRewrite_PrintsStepsThatKeepTheRuns(t *testing.T) {
 	if !regexp.MustCompile(`(?s)indexing: .*checking: .*copying: .*verifying: `).MatchString(stderr) || !strings.Contains(stdout, "verified 1 Run") {
 		t.Fatalf("the rewrite printed %q and %q", stdout, stderr)
 	}
-	for _, name := range []string{"runs.db", "runs.db-wal", "runs.db-shm"} {
-		testfail.On(t, os.RemoveAll(filepath.Join(dir, name)))
+	if !strings.Contains(stdout, "Leave runs.db.key where it is") {
+		t.Errorf("the steps do not protect the key of the logins: %q", stdout)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "runs.db-wal")); err == nil {
+		t.Error("the rewrite has left a write-ahead log, which SQLite would apply to the new file")
 	}
 	testfail.On(t, os.Rename(filepath.Join(dir, "new.db"), filepath.Join(dir, "runs.db")))
 	if stdout, stderr := runIn(t, dir, "runs", "ls", "--search", "remember", "--config", "plain.yaml"); !strings.Contains(stdout, "run_") {

@@ -87,6 +87,9 @@ func (p *program) rewriteStore(ctx context.Context, d *deployment.Deployment, fl
 		// The generated key of the token store is found by the store's name, so the new file takes the place of the old one.
 		old := terminal.Printable(d.JournalPath())
 		fmt.Fprintf(p.out, "- Move %s away with its -wal and -shm files, and rename %s to %[1]s.\n", old, terminal.Printable(target.Path))
+		if file := d.GeneratedKeyFile(); file != "" {
+			fmt.Fprintf(p.out, "- Leave %s where it is, because it encrypts the users' logins.\n", terminal.Printable(file))
+		}
 	} else {
 		p.printNewDatabase(d.Config.Store, d.Config.TokenStore, target)
 	}

@@ -227,6 +227,9 @@ func (s *source) retire(ctx context.Context, note func(string, ...any)) error {
 	if err := s.endSnapshot(ctx); err != nil {
 		return err
 	}
+	// Only the last connection removes the write-ahead log, and a read-only one cannot. If the log stayed, and the operator gave
+	// the new file the old name, SQLite would apply the old file's pages to it.
+	s.close()
 	if err := sqliteconn.Mark(ctx, s.journal.path, storeext.MarkedAsCopied); err != nil {
 		note("cannot mark %s as copied (%v); move it away, because a process that serves it would repeat the new store's work", s.journal.path, err)
 	}
