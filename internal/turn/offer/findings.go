@@ -59,7 +59,7 @@ func (o *Offer) Findings(settings Settings) []Finding {
 			c.checkAllow(server)
 			c.checkOverrides(server)
 		}
-		c.checkPins(server, o.Servers[i].ToolCount)
+		c.checkPins(server)
 		c.checkList(server)
 	}
 	c.checkBindings(o)
@@ -144,6 +144,9 @@ func (c *comparison) checkOverrides(s *Server) {
 	}
 	for _, pattern := range slices.Sorted(maps.Keys(s.Overrides)) {
 		override := s.Overrides[pattern]
+		if c.OnlyLosses && len(override.Omit) == 0 { // each Run would otherwise compare every description with every tool
+			continue
+		}
 		isOverridden := func(name string) bool { return narrow.MatchOwnOrPrefixed(pattern, s.Alias, name) }
 		if matched := s.matching(isOverridden); len(matched) > 0 {
 			c.checkDescribedArguments(s, pattern, matched)
@@ -174,28 +177,34 @@ func (c *comparison) checkDescribedArguments(s *Server, pattern string, matched 
 	}
 }
 
-// checkPins reports the tools that only the pins keep from the caller. callable is the number of the server's other tools.
+// checkPins reports the tools that only the pins keep from the caller.
 //
 // Vendors add tools all the time, and an agent that lacks a new tool still has all that was reviewed. So new tools are a loss
 // only if the Spec names one, or if no tool is left, as after an upgrade that renames them all.
-func (c *comparison) checkPins(s *Server, callable int) {
+func (c *comparison) checkPins(s *Server) {
 	if len(s.unpinned) == 0 {
 		return
 	}
-	var names []string
-	code := onlyAdvice
+	var lost, added []string
 	named := s.Spec.Patterns()
+	hasNoToolLeft := !s.offersOwnTool()
 	for _, tool := range s.allTools() {
 		name := tool.GetName()
 		if _, plane := narrow.Callable(name, s.planes()); plane != narrow.PlanePins {
 			continue
 		}
-		names = append(names, name)
 		hasChanged := s.unpinned[name] != toolcall.NewSincePinned
-		if hasChanged || callable == 0 || slices.Contains(named, name) {
-			code = warning.ToolUnpinned
+		if hasChanged || hasNoToolLeft || slices.Contains(named, name) {
+			lost = append(lost, name)
+		} else {
+			added = append(added, name)
 		}
 	}
+	code := onlyAdvice
+	if len(lost) > 0 {
+		code = warning.ToolUnpinned
+	}
+	names := slices.Concat(lost, added) // the text has room for only a few
 	if len(names) == 0 {
 		return
 	}
@@ -204,6 +213,13 @@ func (c *comparison) checkPins(s *Server, callable int) {
 		list += fmt.Sprintf(" and %d more", more)
 	}
 	c.add(code, s.Alias, s.Alias, "pins withhold these new or changed tools of the server %s: %s; review them with: runtime pin --check", s.Alias, list)
+}
+
+// offersOwnTool reports whether the model can call a tool that the server itself lists, unlike those for its resources.
+func (s Server) offersOwnTool() bool {
+	return slices.ContainsFunc(s.Snapshot.GetTools(), func(tool *messages.Tool) bool {
+		return s.offers(tool) && !toolOf(s, tool).ForResources
+	})
 }
 
 // checkList reports the faults of the server's own list.

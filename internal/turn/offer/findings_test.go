@@ -88,6 +88,27 @@ func TestFindings_PinsAreALossOnlyIfTheAgentLacksWhatItHad(t *testing.T) {
 	}
 }
 
+func TestFindings_ToolsForResourcesDoNotHideThatPinsWithholdAllOthers(t *testing.T) {
+	renamed := &messages.Tool{Name: "find_v2", Narrowed: true, Unpinned: toolcall.NewSincePinned}
+	for _, overrides := range []map[string]spec.Override{nil, {"read_resource": {Description: "Reads."}}} {
+		server := offer.Server{Snapshot: listOf(renamed), Tenant: narrow.All(), Spec: narrow.All(), Resources: true, Overrides: overrides}
+		if got := findingsOf(t, server); !strings.HasPrefix(got, "tool_unpinned") {
+			t.Errorf("with the overrides %v: got %q", overrides, got)
+		}
+	}
+}
+
+func TestFindings_NameAChangedToolBeforeNewOnes(t *testing.T) {
+	list := listOf(&messages.Tool{Name: "find"})
+	for i := range 6 {
+		list.Tools = append(list.Tools, &messages.Tool{Name: fmt.Sprint("t", i), Narrowed: true, Unpinned: toolcall.NewSincePinned})
+	}
+	list.Tools = append(list.Tools, &messages.Tool{Name: "pay", Narrowed: true, Unpinned: "changed since it was pinned: description"})
+	if got := findingsOf(t, offer.Server{Snapshot: list, Tenant: narrow.All(), Spec: narrow.All()}); !strings.Contains(got, "crm: pay, t0, ") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestFindings_NameFewOfManyWithheldTools(t *testing.T) {
 	list := listOf()
 	for i := range 100 {
