@@ -116,7 +116,7 @@ func TestParse_AppliesDefaults(t *testing.T) {
 		"defaults written out": `
 store: "memory:"
 secrets: {file: null, environment: false, identity_key: null}
-egress: {allow_cidrs: null, allow_http: false, allow_hosts: null, deny_hosts: null}
+egress: {allow_cidrs: null, allow_http: false, deny_hosts: null}
 approvals: {selectors: ["@write", "@destructive"], always: null, never: null}
 trust_annotations: false
 catalogue: {ttl: 300s, budget_chars: 20000, max_response_bytes: 16777216}

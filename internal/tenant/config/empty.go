@@ -35,6 +35,8 @@ func (c Config) checkEmptyValues(source *strictyaml.Source, found *strictyaml.Pr
 		"name the secret that encrypts the store, or remove the key to store conversations unencrypted")
 	check.reject("$.secrets.token_key", c.Secrets.TokenKey == "", "name the secret that encrypts the tokens, or remove the key")
 	check.reject("$.pins", c.Pins == "", "name the pins file, or remove the key to pin no server")
+	check.reject("$.egress.allow_hosts", c.Egress.AllowHosts == nil, "list the allowed hosts, or remove the key to allow every host")
+	check.reject("$.audit", c.Audit == nil, "set audit.file, or remove the key to write no audit feed")
 	if c.HTTP != nil && c.HTTP.OIDC != nil {
 		check.reject("$.http.oidc.require", c.HTTP.OIDC.Require == nil, "list the required claims, or write {} to require none")
 	}

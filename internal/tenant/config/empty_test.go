@@ -18,6 +18,8 @@ func TestParse_RejectsAProtectionThatIsEmpty(t *testing.T) {
 		{"secrets:\n  content_key:", "secrets.content_key", true},
 		{"secrets:\n  token_key:", "secrets.token_key", true},
 		{"pins:", "pins", true},
+		{"egress:\n  allow_hosts:", "egress.allow_hosts", false},
+		{"audit:", "audit", false},
 		{oidc + "    require:", "http.oidc.require", false},
 		{"approvals:\n  by_other:", "approvals.by_other", false},
 		{"tenants:\n  acme:\n    approvals:\n      by_other:", "tenants.acme.approvals.by_other", false},
