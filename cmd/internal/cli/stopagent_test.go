@@ -78,8 +78,8 @@ func TestStopAnAgent_InTheFileAndInTheStore(t *testing.T) {
 	wantAgents("after the file has changed", stopped)
 
 	id := waiting.Get("run_id").Str
-	list, cancel, _ := strings.Cut(stopStep(t, "sh stop-cancel"), "\n")
-	if listed := runShellIn(t, dir, list); !strings.Contains(listed, id) {
+	lists, cancel, _ := strings.CutLast(strings.TrimSpace(stopStep(t, "sh stop-cancel")), "\n")
+	if listed := runShellIn(t, dir, lists); !strings.Contains(listed, id) {
 		t.Errorf("the list lacks the waiting Run %s:\n%s", id, listed)
 	}
 	runShellIn(t, dir, strings.ReplaceAll(cancel, "RUN_ID", id))
