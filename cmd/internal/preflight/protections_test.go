@@ -121,6 +121,7 @@ var protections = map[string]protection{
 				writing("args.stage", "args.stgae", runWarns),
 				writing("args.", "arg.", rejected),
 				unnoticed("'live'", "'lvie'", "a tool may accept any value"),
+				unnoticed("has(args.stage) && args.stage == 'live'", "has(args.stgae)", "a rule may forbid an argument that the tool does not have yet"),
 			),
 			otherCase:     writing("args.stage", "args.Stage", runWarns),
 			missingPrefix: writing("has(args.stage)", "tool == 'refund'", checkWarns),
