@@ -81,3 +81,16 @@ func TestGroups_KeepAnOlderProcessFromTheRun(t *testing.T) {
 		}
 	}
 }
+
+// The rule misspells its tool, so the first check that holds the call is its class, for which a series is usually offered.
+func TestGroups_AreOfferedNoSeries(t *testing.T) {
+	run := &journal.State{RunID: "run_1", Started: &journal.RunStarted{}}
+	call := gate.NewCall(run, "c", nil).Of(gate.NewTool("pay__send", "pay", "send", narrow.Write), []byte(`{}`))
+	call.Known = gate.KnownTools{IsHostTool: func(string) bool { return false }, List: func() []gate.Tool { return []gate.Tool{call.Tool} }}
+	for tool, wantsOffer := range map[string]bool{"pay__send": false, "pay__sned": false, "it__add": true} {
+		rules := rulesOf(t, approval.Rules{Series: approval.Series{Tools: []string{"*"}}}, askGroups("r", tool, "finance"))
+		if got := rules.Decide(call); (got.Offer != nil) != wantsOffer {
+			t.Errorf("with a rule for %s, the call waits for %v, with the offer %v", tool, got.Groups, got.Offer)
+		}
+	}
+}
