@@ -49,6 +49,10 @@ type call struct {
 	offered turnTools
 	// old has no verdict if the call did not reach the gate, and no rule if an older release recorded it.
 	old Decision
+	// approvers holds the groups of the call's waits for approval, in order.
+	approvers  [][]string
+	hasWaited  bool
+	hasStarted bool
 
 	// An approved call passes the gate again, with the labels of that time and the approver's edit, if any.
 	approved    bool
@@ -64,6 +68,8 @@ func heldCall(entry journal.Suspended) call {
 		arguments: entry.Arguments,
 		files:     entry.SentFiles,
 		shown:     entry.Unknown,
+		approvers: gate.ApprovedFor(&entry),
+		hasWaited: true,
 		old:       Decision{journal.VerdictAsk, entry.Rule},
 		tool:      journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
@@ -77,6 +83,7 @@ func startedCall(entry journal.ToolCallStarted) call {
 	}
 	return call{
 		approved:    isCovered,
+		hasStarted:  true,
 		id:          entry.CallID,
 		program:     entry.ParentCallID,
 		arguments:   entry.Arguments,
@@ -209,7 +216,7 @@ func (r *replay) conclude(ctx context.Context, c *call) {
 	if r.incomplete {
 		r.report.LabelsIncomplete++
 	}
-	if example.New.Verdict != c.old.Verdict {
+	if example.New.Verdict != c.old.Verdict || hasOtherApprovers(c, example) {
 		r.report.add(example, r.Examples)
 	}
 }
@@ -277,7 +284,13 @@ func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, app
 		Now:      c.at,
 		Approved: approved,
 	}
-	counted, _ := tally.Count(context.WithoutCancel(ctx), decision) // totals in memory fail only if the context is done
+	ctx = context.WithoutCancel(ctx) // totals in memory fail only if the context is done
+	counted, _ := tally.Count(ctx, decision)
+	if counted.AsksAgain {
+		// The call is not counted until the group of each exceeded total has approved it. Assume that they all do.
+		tally.ApprovedFor = counted.Groups
+		_, _ = tally.Count(ctx, decision)
+	}
 	return counted
 }
 
@@ -309,8 +322,9 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 		decision = r.count(ctx, c, r.rules.Decide(r.withPolicy(ctx, c, input)), false)
 	}
 	edited := false
+	groups := decision.Groups
 	if decision.Verdict == journal.VerdictAsk && c.approved {
-		// After an approval, only a denial changes what happens.
+		// After an approval, only a denial or a further group changes what happens.
 		again := input
 		again.Labels = c.laterLabels
 		files := c.files
@@ -320,7 +334,10 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 			files = c.editFiles
 		}
 		again = r.rules.WithSentFiles(again, r.relabelSent(files))
-		if second := r.count(ctx, c, r.rules.Decide(r.withPolicy(ctx, c, again)), true); second.Verdict == journal.VerdictDeny {
+		second := r.count(ctx, c, r.rules.Decide(r.withPolicy(ctx, c, again)), true)
+		groups = slices.Concat(groups, second.Groups)
+		if second.Verdict == journal.VerdictDeny {
+			groups = nil
 			decision = second
 			input = again
 			edited = c.edit != nil
@@ -336,6 +353,9 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 		Old:       c.old,
 		New:       Decision{decision.Verdict, decision.Rule},
 		Arguments: strings.Clone(truncate.Fit(visible.Arguments(input.Arguments), maxExampleArguments)),
+
+		OldApprovers: stepsOf(c.approvers),
+		NewApprovers: stepsOf(groups),
 	}
 	for _, label := range input.Labels {
 		example.Labels = append(example.Labels, label.Name)

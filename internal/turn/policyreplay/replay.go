@@ -219,9 +219,14 @@ func (r *replay) observe(ctx context.Context, record journal.Record) {
 	switch entry := record.Entry.(type) {
 	case journal.Suspended:
 		// A wait with an Origin is a copy of a sub-agent's, which is tested in that agent's Run.
-		if entry.Reason == journal.ReasonApproval && entry.Origin == (journal.Origin{}) && r.findHeld(entry.CallID) < 0 {
-			r.held = append(r.held, r.complete(heldCall(entry), record.At, r.labelsFor(ctx, entry.CallID, entry.ParentCallID, entry.Asked)))
+		if entry.Reason != journal.ReasonApproval || entry.Origin != (journal.Origin{}) {
+			return
 		}
+		if i := r.findHeld(entry.CallID); i >= 0 {
+			r.held[i].approvers = gate.ApprovedFor(&entry)
+			return
+		}
+		r.held = append(r.held, r.complete(heldCall(entry), record.At, r.labelsFor(ctx, entry.CallID, entry.ParentCallID, entry.Asked)))
 	case journal.Resumed:
 		if i := r.findHeld(entry.CallID); i >= 0 && entry.Approved {
 			held := r.held[i]
@@ -269,6 +274,7 @@ func (r *replay) leaveGate(ctx context.Context, last call, at time.Time, labels 
 	}
 	held := r.held[i]
 	r.held = slices.Delete(r.held, i, i+1)
+	held.hasStarted = last.hasStarted
 	if held.approved {
 		held.at = at
 		held.laterLabels = labels

@@ -17,7 +17,7 @@ import (
 // Report is the result of a test. Its JSON form is the output of "policy test --json".
 type Report struct {
 	Since time.Time `json:"since"`
-	// Checked counts the calls that were decided again, and Changed those of them that got another verdict.
+	// Checked counts the calls that were decided again, and Changed those of them that got another verdict or other approvers.
 	Checked int `json:"checked"`
 	Changed int `json:"changed"`
 	// Unchecked counts the other calls, and UncheckedBecause divides them by reason.
@@ -67,7 +67,7 @@ type Decision struct {
 	Rule string `json:"rule,omitempty"`
 }
 
-// Group holds the calls to which one rule gives a new verdict.
+// Group holds the calls to which one rule gives a new verdict, or which it holds for other approvers.
 type Group struct {
 	Decision
 
@@ -78,7 +78,7 @@ type Group struct {
 	Examples []Example `json:"examples"`
 }
 
-// Example is a call that gets another verdict.
+// Example is a call that gets another verdict, or other approvers.
 type Example struct {
 	RunID  string         `json:"run_id"`
 	CallID string         `json:"call_id"`
@@ -92,6 +92,9 @@ type Example struct {
 	Labels []string `json:"labels,omitempty"`
 	Old    Decision `json:"old"`
 	New    Decision `json:"new"`
+	// OldApprovers holds the groups of each wait that the call has had, and NewApprovers those of each that it would have.
+	OldApprovers [][]string `json:"old_approvers,omitempty"`
+	NewApprovers [][]string `json:"new_approvers,omitempty"`
 }
 
 func newReport(since time.Time) Report {
@@ -129,7 +132,11 @@ func (r *Report) Lines() (lines []string) {
 	for _, group := range r.Groups {
 		var was []string
 		for _, verdict := range slices.Sorted(maps.Keys(group.Was)) {
-			was = append(was, fmt.Sprintf("%d %s -> %s", group.Was[verdict], verdict, group.Verdict))
+			change := fmt.Sprintf("%s -> %s", verdict, group.Verdict)
+			if verdict == group.Verdict {
+				change = "with other approvers"
+			}
+			was = append(was, fmt.Sprintf("%d %s", group.Was[verdict], change))
 		}
 		add("%s: %s (%s)", group.Rule, units.Plural(group.Count, "call"), strings.Join(was, ", "))
 		for _, example := range group.Examples {
@@ -165,6 +172,10 @@ func (e Example) details() string {
 	text := "was " + string(e.Old.Verdict)
 	if e.Old.Rule != "" {
 		text += " by " + e.Old.Rule
+	}
+	hasGroups := len(e.OldApprovers)+len(e.NewApprovers) > 0
+	if hasGroups && e.New.Verdict == journal.VerdictAsk {
+		text += "; approvers: " + describeSteps(e.OldApprovers) + " -> " + describeSteps(e.NewApprovers)
 	}
 	if e.Edited {
 		text += "; edited arguments"
