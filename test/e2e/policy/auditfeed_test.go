@@ -36,6 +36,8 @@ type auditOutput struct {
 	isFull atomic.Bool
 	// failsOnce makes the next Sync fail.
 	failsOnce atomic.Bool
+	// stall, if set, blocks Sync until it is closed.
+	stall atomic.Pointer[chan struct{}]
 
 	mu   sync.Mutex
 	text strings.Builder
@@ -53,6 +55,9 @@ func (o *auditOutput) Write(lines []byte) (int, error) {
 func (o *auditOutput) Sync() error {
 	if o.failsOnce.Swap(false) {
 		return syscall.EIO
+	}
+	if stall := o.stall.Load(); stall != nil {
+		<-*stall
 	}
 	return nil
 }

@@ -160,6 +160,27 @@ func TestAuditOutage_AnotherProcessSendsTheWrite(t *testing.T) {
 	})
 }
 
+func TestAuditOutage_OfTwoProcessesSendsEachWriteOnce(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		n := startAudited(t, psych.Options{Approvals: withoutApprovals}, nil)
+		n.feed.isFull.Store(true)
+		go harness.Start(t, n.options).Serve(t.Context())
+		cancelled := n.admit(harness.Steps(payCall))
+		resumed := n.admit(harness.Script([]string{debit, credit}))
+		time.Sleep(time.Minute)
+		check(t, n.runtime.As(harness.Acme).Cancel(t.Context(), cancelled))
+		n.result(cancelled)
+		n.wantSteps(resumed, `{"q":"debit"}`)
+
+		n.feed.isFull.Store(false)
+		n.result(resumed)
+		n.wantSteps(resumed, `{"q":"debit"}`, "ok", `{"q":"credit"}`, "ok")
+		if finished := only[journal.ToolCallFinished](n.node, cancelled); !finished.Unsent || n.writes.Load() != 2 {
+			t.Errorf("after %d writes, the cancelled one has the outcome %+v", n.writes.Load(), finished)
+		}
+	})
+}
+
 // otherDisk is the feed of a second process, whose lines appear in the same output even while that is full.
 type otherDisk struct{ merged *auditOutput }
 
@@ -209,5 +230,49 @@ func TestAuditOutage_DoesNotDelayTheEndOfARun(t *testing.T) {
 			}
 		}
 		n.feed.isFull.Store(false)
+	})
+}
+
+func TestAuditOutage_CancelWaitsForAnUninterruptibleToolOnlyIfItRuns(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		var executions atomic.Int32
+		entered := make(chan struct{}, 2)
+		note := psych.NewTool("note", "Writes.", func(context.Context, psych.Scope, struct{}) (string, error) {
+			executions.Add(1)
+			entered <- struct{}{}
+			time.Sleep(10 * time.Second)
+			return "noted", nil
+		}).Uninterruptible()
+		n := startAudited(t, psych.Options{Approvals: withoutApprovals, Tools: []psych.HostTool{note}}, func(s *spec.Spec) {
+			s.Tools = append(s.Tools, "note")
+			s.Limits.Deadline = time.Minute
+		})
+		cancel := func(id string) (journal.ToolCallFinished, time.Duration) {
+			start := time.Now()
+			check(t, n.runtime.As(harness.Acme).Cancel(t.Context(), id))
+			n.result(id)
+			return only[journal.ToolCallFinished](n.node, id), time.Since(start)
+		}
+
+		// The first attempt is postponed. The second one is still waiting for the disk when the Run is cancelled.
+		stall := make(chan struct{})
+		n.feed.failsOnce.Store(true)
+		n.feed.stall.Store(&stall)
+		waiting := n.admit(harness.Steps("note {}"))
+		time.Sleep(3 * time.Second)
+		n.wantWaitForFeed(waiting)
+		if finished, waited := cancel(waiting); !finished.Unsent || waited > 2*time.Second {
+			t.Errorf("after %v, the postponed call has the outcome %+v", waited, finished)
+		}
+		close(stall)
+		time.Sleep(time.Second) // the feed finishes the attempt that the cancelled Run has requested
+
+		n.feed.failsOnce.Store(true)
+		running := n.admit(harness.Steps("note {}"))
+		<-entered
+		n.wantWaitForFeed(running)
+		if finished, _ := cancel(running); finished.Result != "noted" || executions.Load() != 1 {
+			t.Errorf("after %d executions, the running call has the outcome %+v", executions.Load(), finished)
+		}
 	})
 }
