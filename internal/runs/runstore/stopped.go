@@ -2,7 +2,6 @@ package runstore
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -88,31 +87,6 @@ func AwaitEnd(ctx context.Context, store journal.Store, run *journal.State) bool
 			return false
 		}
 	}
-}
-
-// WithoutSettled returns list without the calls of a tool that were in flight on another branch when the list was inherited, and
-// whose outcome is known by now. If one of them has been stopped, it waits as [AwaitStopped] does.
-func WithoutSettled(ctx context.Context, store journal.Store, list []journal.UnknownWrite, tool string) []journal.UnknownWrite {
-	i := slices.IndexFunc(list, func(entry journal.UnknownWrite) bool { return entry.Name == tool })
-	if i < 0 {
-		return list
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxFunctionWait)
-	defer cancel()
-	calls := list[i].EarlierCalls()
-	open := slices.DeleteFunc(slices.Clone(calls), func(call journal.EarlierCall) bool {
-		if !call.InFlight || call.Cleared {
-			return false
-		}
-		outcome := AwaitStopped(ctx, store, call)
-		return outcome != "" && outcome != journal.OutcomeUnknown
-	})
-	if len(open) == len(calls) {
-		return list
-	}
-	list = slices.Clone(list)
-	list[i] = list[i].WithEarlierCalls(open)
-	return list
 }
 
 // AwaitStart waits for a Run that is queued behind a cancelled one, which may still be letting a write finish. It reports

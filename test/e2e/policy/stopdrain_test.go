@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -152,12 +153,17 @@ func TestStop_RetryAndFollowUpWaitForTheWrite(t *testing.T) {
 func TestRegenerate_CountsTheRealOutcomeOfAFunction(t *testing.T) {
 	for name, test := range map[string]struct {
 		// takes is the time from the Regenerate to the function's result, which never arrives if it is zero.
-		takes  time.Duration
-		isHeld bool
+		takes   time.Duration
+		outcome journal.Outcome
+		// amount is that of the new call, and warning is what its wait says, or "" if it is not held.
+		amount  int64
+		warning string
 	}{
-		"a quick result": {takes: time.Millisecond},
-		"a slow result":  {takes: 15 * time.Second},
-		"no result":      {isHeld: true},
+		"a quick success": {time.Millisecond, journal.OutcomeOK, 1, "This has already run."},
+		"a slow success":  {15 * time.Second, journal.OutcomeOK, 1, "This has already run."},
+		"a slow failure":  {15 * time.Second, journal.OutcomeError, 1, ""},
+		"no result":       {amount: 1, warning: "This may already have run."},
+		"another payment": {amount: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBackend(t, spec.CallOrderStrict, []string{payOf("1")}, func(t testing.TB, s *till, old functionRun) {
@@ -169,7 +175,7 @@ func TestRegenerate_CountsTheRealOutcomeOfAFunction(t *testing.T) {
 				message := conversation.Message{Conversation: old.id, Branch: true}
 				message.Scope = harness.Acme
 				message.Version = must(spec.New(definition))(t)
-				message.Input = started.Input
+				message.Input = harness.Script([]string{payOf(fmt.Sprint(test.amount))})
 				message.ClientTools = started.ClientTools
 				message.Supersede = func(ctx context.Context) error { return old.runtime.As(harness.Acme).Cancel(ctx, old.id) }
 				repeat := functionRun{old.node, must(engine.Conversations.Send(t.Context(), message))(t).RunID}
@@ -178,17 +184,25 @@ func TestRegenerate_CountsTheRealOutcomeOfAFunction(t *testing.T) {
 				}
 				if test.takes > 0 {
 					time.AfterFunc(test.takes, func() {
-						old.report(1, journal.OutcomeOK)
+						old.report(1, test.outcome)
 						_, _ = old.runtime.Resume(t.Context(), old.id) // as a serving process would
 					})
 				}
+				resumedAt := time.Now()
 				repeat.resume()
-				if test.isHeld {
-					repeat.wantOffered()
-					return
+				if took := time.Since(resumedAt); test.amount != 1 && took > time.Second {
+					t.Errorf("a call that repeats nothing has waited %v", took)
 				}
-				repeat.wantOffered(1)
-				repeat.execute(1)
+				if test.warning != "" {
+					repeat.wantOffered()
+					if got := gate.RepeatWarning(only[journal.Suspended](old.node, repeat.id)); got != test.warning {
+						t.Errorf("the wait says %q", got)
+					}
+					check(t, old.runtime.Runs().Approve(t.Context(), repeat.id, "", "ann"))
+					repeat.resume()
+				}
+				repeat.wantOffered(test.amount)
+				repeat.execute(test.amount)
 			})
 		})
 	}
