@@ -135,6 +135,9 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 	if len(found.Bound) > 0 {
 		fmt.Fprint(table, "\tBOUND")
 	}
+	if len(found.Hidden) > 0 {
+		fmt.Fprint(table, "\tHIDDEN")
+	}
 	if len(found.Overridden) > 0 {
 		fmt.Fprint(table, "\tOVERRIDES")
 	}
@@ -146,6 +149,9 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 		fmt.Fprintf(table, "%s\t%s\t%s", tool.Name, tool.Class, visibility(tool))
 		if len(found.Bound) > 0 {
 			fmt.Fprintf(table, "\t%s", terminal.Printable(strings.Join(found.Bound[tool.Name], ", ")))
+		}
+		if len(found.Hidden) > 0 {
+			fmt.Fprintf(table, "\t%s", terminal.Printable(strings.Join(found.Hidden[tool.Name], ", ")))
 		}
 		if len(found.Overridden) > 0 {
 			fmt.Fprintf(table, "\t%s", terminal.Printable(strings.Join(found.Overridden[tool.Name], ", ")))

@@ -20,6 +20,8 @@ type Bindings interface {
 	BoundFor(public, server, name string, kind narrow.Kind, schema []byte) (paths [][]string, whyWithheld string)
 	// HiddenFor returns the paths of a tool's other arguments that no call may use, and the JSON pointers of such alternatives.
 	HiddenFor(public, server, name string, kind narrow.Kind, schema []byte) (arguments, alternatives [][]string)
+	// DescribeHidden names those arguments and alternatives for an operator.
+	DescribeHidden(public, server, name string, kind narrow.Kind, schema []byte) []string
 }
 
 // ShownSchema returns the input schema that a model, a program or a client of the gateway reads. It is InputSchema without
@@ -87,6 +89,20 @@ func (o *Offer) BoundArguments() map[string][]string {
 		}
 	}
 	return bound
+}
+
+// HiddenArguments names what the bindings hide besides the bound arguments, by the public name of each callable tool that has any.
+func (o *Offer) HiddenArguments() map[string][]string {
+	if o.bound == nil {
+		return nil
+	}
+	hidden := map[string][]string{}
+	for _, tool := range o.callable() {
+		if names := o.bound.DescribeHidden(tool.Public, tool.Server, tool.Name, tool.Kind, tool.InputSchema); len(names) > 0 {
+			hidden[tool.Public] = names
+		}
+	}
+	return hidden
 }
 
 // fullSchema returns the tool's own input schema if it differs from the shown one, and otherwise nil.
