@@ -39,8 +39,8 @@ type RetryScheduled struct {
 	// Diagnosed reports whether test requests or simpler requests have just been tried in vain. It is nil unless a model
 	// request failed, and in Runs of older versions.
 	Diagnosed *bool `json:"diagnosed,omitempty"`
-	// RateLimited reports that the model is available, and the Run waits for its provider's rate limit. If the request
-	// waits in the queue for that limit, Owner is set, and the Run continues at its turn, before or after RetryAt.
+	// RateLimited reports that the model or the MCP server is available, and the Run waits for its rate limit. If a model
+	// request waits in the queue for that limit, Owner is set, and the Run continues at its turn, before or after RetryAt.
 	RateLimited bool `json:"rate_limited,omitempty"`
 	// Attempt counts the waits since the Run last made progress, from 1.
 	Attempt int `json:"attempt"`
