@@ -290,6 +290,60 @@ func TestSchedules_EndWithTheirAuthority(t *testing.T) {
 	})
 }
 
+// remoteCallers checks tokens with a service, which may stop responding.
+type remoteCallers struct {
+	changingCallers
+
+	isDown   atomic.Bool
+	rechecks atomic.Int32
+}
+
+func (c *remoteCallers) Recheck(ctx context.Context, digest string) (access.Caller, error) {
+	c.rechecks.Add(1)
+	if c.isDown.Load() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Minute):
+		}
+		return access.Caller{}, context.DeadlineExceeded
+	}
+	return c.changingCallers.Recheck(ctx, digest)
+}
+
+func TestSchedules_ListChecksEachTokenOnceAndOutlastsAnOutage(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		tokens := &remoteCallers{}
+		tokens.set(access.Known{"backend": ofAcme("backend", access.Delegate)})
+		s := newFixture(t, func(o *httpapi.Options) { o.Access = tokens })
+		yearly := object{"cron": "0 0 1 6 *"}
+		s.schedule("ann", yearly)
+		for _, user := range []string{"bob", "cat", "dan"} {
+			s.schedule("backend", yearly, func(r *http.Request) { r.Header.Set("Psych-Principal", user) })
+		}
+		expectList := func(obstacles int, rechecks int32) {
+			t.Helper()
+			tokens.rechecks.Store(0)
+			got := s.do("cho", "GET", "/v1/schedules", nil)
+			if got.Get("schedules.#").Int() != 4 || len(got.Get("schedules.#.cannot_run").Array()) != obstacles {
+				t.Errorf("want 4 schedules, of which %d cannot run, got %s", obstacles, got.Raw)
+			}
+			if got := tokens.rechecks.Load(); got != rechecks {
+				t.Errorf("the list has checked %d tokens, want %d", got, rechecks)
+			}
+		}
+		expectList(0, 2)
+		tokens.set(nil)
+		expectList(3, 2)
+
+		tokens.isDown.Store(true)
+		start := time.Now()
+		expectList(0, 1)
+		if waited := time.Since(start); waited > 3*time.Second {
+			t.Errorf("during an outage, the list takes %v", waited)
+		}
+	})
+}
+
 func TestSchedules_PassTheirZoneToRuns(t *testing.T) {
 	clock, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "gpt-5"}, Context: []string{spec.ContextTime}, TimeZone: "Europe/Berlin"})
 	if err != nil {

@@ -4,56 +4,100 @@ import (
 	"context"
 	"time"
 
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 // A schedule whose Spec or token is gone pauses only at its next time, because the Spec may return before then. Until that
 // time, a read reports the obstacle. It stores nothing, so a command with the wrong configuration file cannot pause a schedule.
 
-// dependencies is what decides whether a schedule may start a Run.
-type dependencies struct {
-	scope      messages.Scope
-	authority  schedule.Authority
-	spec       string
-	storedSpec bool
+// maxObstacleWait limits the total time for which one read waits for the store and the authenticators.
+const maxObstacleWait = 2 * time.Second
+
+// obstacles finds out, for one request, why schedules cannot run. A page of them may share one delegate's token or one
+// deleted Spec, so it checks each token once, and loads the changes of other processes once.
+type obstacles struct {
+	sources *Sources
+	waited  time.Duration
+	tokens  map[tokenID]checkedToken
+	didSync bool
+	syncErr error
 }
 
-// obstacles caches the results of [Sources.obstacle] for one request. The search for a revoked token reads the store, and
-// counts against the tenant's limit of such reads.
-type obstacles map[dependencies]string
+type tokenID struct {
+	digest string
+	stored bool
+}
 
-// viewWithObstacle returns the view of a schedule, including why it cannot run.
-func (s *Sources) viewWithObstacle(ctx context.Context, state *schedule.State, known obstacles) journal.Schedule {
+type checkedToken struct {
+	caller access.Caller
+	err    error
+}
+
+func newObstacles(sources *Sources) *obstacles {
+	return &obstacles{sources: sources, tokens: map[tokenID]checkedToken{}}
+}
+
+// view returns the view of a schedule, including why it cannot run.
+func (o *obstacles) view(ctx context.Context, state *schedule.State) journal.Schedule {
 	view := state.View(time.Now())
-	if len(view.Next) == 0 {
-		return view
+	if len(view.Next) > 0 {
+		view.CannotRun = o.find(ctx, state)
 	}
-	key := dependencies{state.Scope, state.Authority, state.Settings.Spec, state.StoredSpec}
-	if _, found := known[key]; !found {
-		known[key] = s.obstacle(ctx, state)
-	}
-	view.CannotRun = known[key]
 	return view
 }
 
-// obstacle returns the reason for which a schedule would pause if it were due now. It returns "" if there is none, or if this
+// find returns the reason for which a schedule would pause if it were due now. It returns "" if there is none, or if this
 // process cannot find that out.
-func (s *Sources) obstacle(ctx context.Context, state *schedule.State) string {
-	_, err := s.version(state)
+func (o *obstacles) find(ctx context.Context, state *schedule.State) string {
+	_, err := o.sources.version(state)
 	if failure.KindOf(err) == failure.KindAccessDenied {
-		if s.Sync(ctx) != nil { // another process may have just published the Spec
+		if o.sync(ctx) != nil { // another process may have just published the Spec
 			return ""
 		}
-		_, err = s.version(state)
+		_, err = o.sources.version(state)
 	}
 	if err == nil {
-		_, err = s.check(ctx, state)
+		_, err = checkAuthority(ctx, state, o.recheck)
 	}
 	if err == nil || failure.KindOf(err) != failure.KindAccessDenied {
 		return ""
 	}
 	return err.Error()
+}
+
+func (o *obstacles) sync(ctx context.Context) error {
+	if !o.didSync {
+		o.didSync = true
+		o.syncErr = o.waitFor(ctx, o.sources.Sync)
+	}
+	return o.syncErr
+}
+
+func (o *obstacles) recheck(ctx context.Context, authority schedule.Authority) (access.Caller, error) {
+	id := tokenID{authority.Digest, authority.Stored}
+	token, isChecked := o.tokens[id]
+	if !isChecked {
+		token.err = o.waitFor(ctx, func(ctx context.Context) (err error) {
+			token.caller, err = o.sources.Recheck(ctx, authority)
+			return err
+		})
+		o.tokens[id] = token
+	}
+	return token.caller, token.err
+}
+
+// waitFor calls lookup with the time that remains of [maxObstacleWait].
+func (o *obstacles) waitFor(ctx context.Context, lookup func(context.Context) error) error {
+	if o.waited >= maxObstacleWait {
+		return unavailable(context.DeadlineExceeded)
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxObstacleWait-o.waited)
+	defer cancel()
+	start := time.Now()
+	err := lookup(ctx)
+	o.waited += time.Since(start)
+	return err
 }
