@@ -77,6 +77,12 @@ export async function writeInstead(page, given) {
 
 /** @type {Scenario} */
 export async function notifyOnEachPage(page, given) {
+  // The console's script has its own copy of each module, so an import of controls.js would not reach the page.
+  await page.route("**/main.js", async (route) => {
+    const script = await (await route.fetch()).text();
+    await route.fulfill({ contentType: "text/javascript", body: script + 'export const { notify } = $modules["ui/controls.js"];' });
+  });
+  await page.reload();
   const run = await post(page, "ada", "/runs", { spec: "support", input: "shop__drop {} && shop__drop {}", wait: true });
   const pages = { ["chat/" + run.run_id]: "Approve", waiting: "Approve", "agent/assistant": "Send the message" };
   for (const [route, button] of Object.entries(pages)) {
@@ -86,7 +92,7 @@ export async function notifyOnEachPage(page, given) {
       await page.setViewportSize(screen);
       await page.evaluate(async (message) => {
         const entry = /** @type {HTMLScriptElement} */ (document.querySelector("script[type=module]"));
-        (await import(new URL("ui/controls.js", entry.src).href)).notify(message);
+        (await import(entry.src)).notify(message);
       }, "A long notification. ".repeat(8));
       await see(page, "A long notification.");
       await seeEqual(() => page.evaluate(coveredByNotification), [], `on ${route}, at ${screen.width} px`);

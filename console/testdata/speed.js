@@ -100,7 +100,8 @@ export async function streamDeltas(page) {
 
 const tricky = [
   "Title\n===", "1. one", "2. two\n\n   more", "10. ten", "```js\na\n\n# b\n\n\nc\n```", "    code\n\n    more", "| a | b |\n| - | - |\n| 1 | 2 |",
-  "$$\na * b\n- c * d\n$$", "> quote\n\n> again", "- a\r\n\r\n- b", "\ttab", "Text\n- list", "---", "More", "than", "one", "group", "The end.",
+  "$$\na * b\n- c * d\n$$", "> quote\n\n> again", "- a\r\n\r\n- b", "\ttab", "Text\n- list", "---", "More", "than", "one", "group",
+  "<div>", "*<img src=x>*", "</div>", "1) a\n\n\n\n   b", "2) c", "* * *", "- ```\n  a\n\n  b\n  ```", "  \n  indented", "\\[\n# x\n\\]", "a\r\rb", "The end.",
 ].join("\n\n");
 
 /**
