@@ -55,6 +55,8 @@ func TestSchedules_Times(t *testing.T) {
 
 // scheduleWorld is a store whose Runs finish as soon as they are admitted.
 type scheduleWorld struct {
+	// storesSpec is set if the Spec is in the store instead of a file.
+	storesSpec bool
 	*memory.Store
 
 	mu sync.Mutex
@@ -126,6 +128,7 @@ func (n *scheduleNode) service(poll time.Duration) *schedules.Service {
 			PublishedSpec: func(string, string, map[string]spec.Version) (spec.Version, bool) {
 				return spec.Version{}, !n.lacksSpec
 			},
+			PermitsSpec: func(string, string) bool { return !n.lacksSpec },
 		},
 		CheckQuota: func(context.Context, messages.Scope) error { return nil },
 		ErasedAt:   func(messages.Scope) time.Time { return time.Time{} },
@@ -133,7 +136,9 @@ func (n *scheduleNode) service(poll time.Duration) *schedules.Service {
 		Webhooks:   func(string) map[string]journal.Webhook { return nil },
 	}
 	agent, _ := spec.New(spec.Spec{Name: "agent", Model: spec.Model{Model: "m"}}) // it is valid
-	service.Sources.Add(func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }, nil)
+	if !n.storesSpec {
+		service.Sources.Add(func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }, nil)
+	}
 	return service
 }
 
@@ -241,8 +246,14 @@ func TestSchedules_TenantsTakeTurns(t *testing.T) {
 
 // During a rollout, the node without the new Spec polls first.
 func TestSchedules_AreLeftToNodeWithTheirSpec(t *testing.T) {
+	t.Run("in a file", func(t *testing.T) { testScheduleIsLeft(t, false) })
+	t.Run("stored, and not in that node's specs", func(t *testing.T) { testScheduleIsLeft(t, true) })
+}
+
+func testScheduleIsLeft(t *testing.T, storesSpec bool) {
 	testenv.Bubble(t, func(t *testing.T) {
 		world := newScheduleWorld()
+		world.storesSpec = storesSpec
 		const count = 200 // more than one query lists
 		var get func() journal.Schedule
 		for range count {
