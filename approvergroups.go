@@ -44,14 +44,14 @@ func (h handle) viewForGroups(ctx context.Context, id string) (agentrun.GroupVie
 }
 
 func (h handle) searchForGroups(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	if filter.Principal != "" { // the next step replaces it, so it would be ignored
-		return nil, agentrun.Invalid("the calls that wait for a group cannot be filtered by their principal")
-	}
-	filter, err := h.visibleFilter(ctx, filter)
+	visible, err := h.visibleFilter(ctx, filter)
 	if err != nil {
 		return nil, err
 	}
-	found, err := h.service.WaitingForGroups(ctx, filter)
+	if filter.Principal != "" { // visible has replaced it, so it would be ignored
+		return nil, agentrun.Invalid("the calls that wait for a group cannot be filtered by their principal")
+	}
+	found, err := h.service.WaitingForGroups(ctx, visible)
 	return found, blameContext(ctx, err)
 }
 

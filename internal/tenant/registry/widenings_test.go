@@ -39,6 +39,7 @@ func TestApprovalWidenings_CoverEveryField(t *testing.T) {
 		"When":         func(c *config.Config) { c.Rules[0].When = "false" },
 		"Total":        func(c *config.Config) { c.Rules[0].Total = nil },
 		"Then":         func(c *config.Config) { c.Rules[0].Then = journal.VerdictAsk },
+		"Approvers":    func(c *config.Config) { c.Rules[0].Approvers = []string{"finance"} },
 		"Of":           func(c *config.Config) { c.Rules[0].Total.Of = "0" },
 		"Max":          func(c *config.Config) { c.Rules[0].Total.Max = new(251.0) },
 		"Per":          func(c *config.Config) { c.Rules[0].Total.Per = "user" },

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"reflect"
 	"strings"
 	"testing"
@@ -15,6 +16,17 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 )
+
+// actionsOf returns the methods of a handle, except for OnlyFor. That returns a narrower handle, which the tests try too.
+func actionsOf(handle any) iter.Seq2[reflect.Method, reflect.Value] {
+	return func(yield func(reflect.Method, reflect.Value) bool) {
+		for method, call := range reflect.ValueOf(handle).Methods() {
+			if method.Name != "OnlyFor" && !yield(method, call) {
+				return
+			}
+		}
+	}
+}
 
 // argumentsFor returns lists of arguments that pass id to a method of a handle, one list for each way to do so. It fails
 // the test for a parameter of a new type, which may be a new way.
@@ -135,11 +147,12 @@ func TestHandles_TreatOtherScopesAsAbsent(t *testing.T) {
 			"the tenant without a user": d.runtime.As(psych.Scope{Tenant: "acme"}),
 			"no Scope":                  d.runtime.As(psych.Scope{}),
 			"another tenant's approver": d.runtime.AsApprover(globex),
+			"a group's approver":        d.runtime.AsApprover(bobScope).OnlyFor("finance"),
 			"an approver of no tenant":  d.runtime.AsApprover(psych.Scope{Principal: "ann"}),
 		}
 		absent := map[string]string{}
 		for who, stranger := range strangers {
-			for method, call := range reflect.ValueOf(stranger).Methods() {
+			for method, call := range actionsOf(stranger) {
 				want := describeCalls(t, call, d.version, "run_absent")
 				absent[who+method.Name] = want
 				for _, id := range ids {
@@ -155,7 +168,7 @@ func TestHandles_TreatOtherScopesAsAbsent(t *testing.T) {
 
 		entitled := map[string]any{"another user": ann, "another tenant's approver": d.runtime.AsApprover(bobScope)}
 		for instead, handle := range entitled {
-			for method, call := range reflect.ValueOf(handle).Methods() {
+			for method, call := range actionsOf(handle) {
 				// The oldest Run is suspended or has finished, so no method blocks on it.
 				id := ids[len(ids)-1]
 				if method.Name == "DeleteConversation" { // the other methods still need that Run
@@ -175,8 +188,8 @@ func TestHandles_FailOnceTheTenantIsErased(t *testing.T) {
 		d := newHandleDesk(t, psych.Options{})
 		id, _, _ := d.run(d.runtime.As(harness.Acme), refundScript)
 		check(t, d.runtime.Admin().StartTenantErasure(t.Context(), "acme"))
-		for _, handle := range []any{d.runtime.As(harness.Acme), d.runtime.AsApprover(bobScope)} {
-			for method, call := range reflect.ValueOf(handle).Methods() {
+		for _, handle := range []any{d.runtime.As(harness.Acme), d.runtime.AsApprover(bobScope), d.runtime.AsApprover(bobScope).OnlyFor("finance")} {
+			for method, call := range actionsOf(handle) {
 				want := len(argumentsFor(t, call.Type(), d.version, id))
 				if got := describeCalls(t, call, d.version, id); strings.Count(got, string(failure.KindAccessDenied)) != want {
 					t.Errorf("%s returns\n%s", method.Name, got)
