@@ -57,6 +57,13 @@ var recipes = map[string][]attempt{
 		attempts("shop__refund", "deny", `{"amount":5000,"amount":5}`),
 		attempts("shop__refund_all", "ask", `{"amount":5}`),
 	),
+	"shop-refunds": slices.Concat(
+		attempts("client__refund", "allow", `{"cents":5000}`),
+		attempts("client__refund", "ask", `{"cents":5001}`, `{"cents":-90000}`, `{"cents":"5"}`, `{}`),
+	),
+	"accounts": slices.Concat(attempts("it__add_account", "ask", `{}`), attempts("it__find_account", "allow", `{}`)),
+	"payroll":  attempts("pay__send", "ask", `{"amount":500}`, `{}`),
+	"large":    attempts("pay__send", "ask", `{"amount":5000}`, `{"amount":"5000"}`),
 	"shared-wiki": {
 		{tool: "notion__edit", arguments: `{}`, want: "allow", after: []string{"login acme/wiki-bot"}},
 		{tool: "notion__edit", arguments: `{}`, want: "ask", after: []string{"login acme/ann"}},
