@@ -68,7 +68,7 @@ func (d *Deployment) CheckBackupKey(ctx context.Context, files []BackupFile) (wa
 	case storecopy.TryKeys(ctx, files[i].Copy, keys) == nil:
 		return nil, nil
 	case keysErr != nil:
-		return []string{"cannot check that the content key opens the backup: " + keysErr.Error()}, nil
+		return []string{"cannot check that the content key opens the backup: " + keysErr.Error()}, nil //nolint:nilerr // it is a warning
 	case keys == nil:
 		return []string{"the backup is encrypted, and the configuration has no secrets.content_key to open it"}, nil
 	default:

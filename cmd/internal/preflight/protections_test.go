@@ -299,7 +299,7 @@ var protections = map[string]protection{
 		settings: []string{"tenants.specs"},
 		config:   "tenants:\n  acme:\n    specs: [support]",
 		cells: map[mistake][]cell{
-			typo:          slices.Concat(writing("[support]", "[suport]", holds), writing("  acme:", "  amce:", checkWarns)),
+			typo:          slices.Concat(writing("[support]", "[supportt]", holds), writing("  acme:", "  amce:", checkWarns)),
 			otherCase:     slices.Concat(writing("[support]", "[Support]", holds), writing("  acme:", "  Acme:", checkWarns)),
 			missingPrefix: namesNoTool,
 			extraPrefix:   namesNoTool,

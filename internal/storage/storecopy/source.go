@@ -376,7 +376,7 @@ func (f *file) close() {
 func TryKeys(ctx context.Context, path string, keys []secret.Text) error {
 	f, err := connectToFile(ctx, path)
 	if err != nil {
-		return nil //nolint:nilerr // that says nothing about the keys
+		return nil // that says nothing about the keys
 	}
 	defer f.close()
 	return sqljournal.TryKeys(ctx, f, keys)

@@ -72,6 +72,7 @@ func lockPostgresSource(ctx context.Context, url string, note func(string, ...an
 		return nil, err
 	}
 	tables := append(s.postgresTables(), journalSchema+".owners")
+	//nolint:gosec // the tables are our own
 	script := `SELECT pg_advisory_xact_lock(hashtextextended('` + sourceLock + `', 0)); LOCK TABLE ` + strings.Join(tables, ", ") + ` IN SHARE MODE`
 	if _, err := s.journal.conn.ExecContext(ctx, script); err != nil {
 		return nil, s.journal.unreadable(err)
