@@ -111,7 +111,7 @@ func readAndDecide(t *testing.T, db *database, r release, run func(...string) st
 		t.Errorf("runs ls printed %s", listed)
 	}
 	// A fixture's Run may have a steering message, which puts off the call unless the approval covers it.
-	seen := fmt.Sprint(column[int](db, `SELECT max(seq) FROM records WHERE run_id = '`+waiting[0]+`'`)[0])
+	seen := fmt.Sprint(column[int](db, `SELECT max(seq) FROM records WHERE run = (SELECT id FROM runs WHERE run_id = '`+waiting[0]+`')`)[0])
 	for _, args := range [][]string{
 		{"runs", "show", waiting[0]}, {"runs", "records", waiting[0]}, {"policy", "test"}, {"admin", "tenants", "ls"}, {"schedules", "ls"},
 		{"runs", "approve", waiting[0], "--by", "ann", "--seen", seen}, {"runs", "cancel", waiting[1], "--by", "ann"},
