@@ -104,7 +104,8 @@ func (c *caller) work() {
 		case c.oneIn(3):
 			c.list(listing{}, timeout)
 		case c.oneIn(6):
-			c.list(listing{isFresh: true}, timeout)
+			isOperator := c.oneIn(2)
+			c.list(listing{isFresh: isOperator, mustReach: !isOperator}, timeout)
 		case c.has[enablingCalls] && c.oneIn(3):
 			c.enableAndList(timeout)
 		case c.has[retiredTools] && c.oneIn(4):
@@ -171,7 +172,9 @@ func (c *caller) withdraw(r *request) {
 
 // listing describes a request for the tool list.
 type listing struct {
-	isFresh bool
+	// isFresh is an operator's request for the current list. mustReach is that of a scheduled Run, which only needs the
+	// server to be up, and so may get a cached list.
+	isFresh, mustReach bool
 	// isSettled means that the server's last change was so long ago that the list must show it.
 	isSettled bool
 	// follows is the call of toolEnable that has just returned, or nil.
@@ -184,13 +187,16 @@ func (c *caller) list(wanted listing, timeout time.Duration) error {
 	_, err := c.ask("", timeout, func(r *request) error {
 		var current int
 		c.locked(func() { current = c.server.version })
-		c.send(r, &messages.GetCatalogue{
+		message := &messages.GetCatalogue{
 			RequestId:      r.id,
-			RunId:          c.run.id,
 			Target:         r.target,
-			Fresh:          wanted.isFresh,
+			Fresh:          wanted.isFresh || wanted.mustReach,
 			DeadlineUnixMs: r.deadline.UnixMilli(),
-		})
+		}
+		if !wanted.isFresh {
+			message.RunId = c.run.id
+		}
+		c.send(r, message)
 		response, ok := c.await(r).(*messages.Catalogue)
 		if !ok {
 			return errNoResponse
