@@ -90,7 +90,7 @@ func (a *simActor) prepareGroups(e prepareCall, result *checked) {
 	result.AsksAgain = result.Awaits(e.ApprovedFor) != nil
 }
 
-// chooseDecider returns the checks for whoever decides a wait. For a group's wait, that is usually a member who cannot read the
+// chooseDecider returns the checks for the decider of a wait. For a group's wait, that is usually a member who cannot read the
 // Run. Sometimes it is an approver outside the group or the Run's own user. isEntitled is false if the decision must be rejected.
 func (s *simulation) chooseDecider(decision *approval.Decision, wait *journal.Suspended) (_ runstore.DecisionChecks, isEntitled bool) {
 	if wait.Approvers == nil {

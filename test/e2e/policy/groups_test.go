@@ -270,7 +270,7 @@ func TestGroups_InChatProtocols(t *testing.T) {
 				for _, group := range []string{"finance", "cfo"} {
 					got := p.chat(test.route, input, messages, fields)
 					if !strings.Contains(got.body, "Must be approved by: a member of "+group) {
-						t.Fatalf("the user is not told of %s: %s", group, got.body)
+						t.Fatalf("the response does not name %s: %s", group, got.body)
 					}
 					if test.approve != nil { // the token has the role approver, and is the Run's user
 						messages, fields = test.approve(got.body)
