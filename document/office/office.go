@@ -4,7 +4,7 @@
 //	import _ "github.com/psych-systems/psych-go/document/office"
 //
 // Without the import, a model gets a placeholder for such a file. The runtime command has the import.
-// docs/reference/files.md describes the text and its limits.
+// docs/guides/files.md describes the text and its limits.
 package office
 
 // An Office file is a ZIP archive of XML parts, which ECMA-376 specifies. The reader has four layers:

@@ -80,7 +80,7 @@ tenants:
 func TestDocs_ModelConfigurationsWork(t *testing.T) {
 	t.Parallel()
 	var page []byte
-	for _, name := range []string{"guides/models.md", "guides/local-models.md", "guides/cloud-models.md", "reference/models.md"} {
+	for _, name := range []string{"guides/models.md", "guides/cloud-models.md", "reference/models.md"} {
 		text, err := os.ReadFile("../../../docs/" + name)
 		check(t, err)
 		page = append(page, text...)

@@ -78,7 +78,7 @@ func init() {
 		instead: overlaps,
 	}, {
 		guarantee: "order", ways: []string{"gateway"},
-		page: "reference/gateway.md", quote: "Concurrent calls are not ordered",
+		page: "guides/gateway.md", quote: "Concurrent calls are not ordered",
 		instead: overlaps,
 	}, {
 		guarantee: "hold", tools: []string{"front-end-tool"},
@@ -94,7 +94,7 @@ func init() {
 		instead: isCancelledByStop,
 	}, {
 		guarantee: "Stop", tools: []string{"server", "unannotated-server", "peer"}, ways: []string{"gateway"},
-		page: "reference/gateway.md", quote: "gets no time to finish",
+		page: "guides/gateway.md", quote: "gets no time to finish",
 		instead: isCancelledByStop,
 	}, {
 		guarantee: "Stop", tools: []string{"unannotated-server", "function"},
