@@ -98,7 +98,7 @@ func TestDocs_ListEveryRecord(t *testing.T) {
 	}
 }
 
-// anchorsOf returns the sections of the pages, such as "docs/concepts.md#glossary".
+// anchorsOf returns the sections of the pages, such as "docs/guides/policy.md#rules".
 func anchorsOf(all map[string]string) map[string]bool {
 	anchors := map[string]bool{}
 	headings, punctuation := regexp.MustCompile(`(?m)^#+ (.*)`), regexp.MustCompile(`[^\w -]`)

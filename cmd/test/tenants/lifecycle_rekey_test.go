@@ -55,7 +55,7 @@ func retireKey(s *site, store, tokenStore string) {
 	s.t.Cleanup(n.kill)
 	n.ready()
 	harness.Eventually(s.t, "the process warns", func() bool { return strings.Contains(s.shell("cat log"), "before you remove it, run: runtime rekey") })
-	rekey := harness.Fenced(harness.ReadFile(s.t, "docs/guides/authorization.md"), "sh rekey")[0]
+	rekey := harness.Fenced(harness.ReadFile(s.t, "docs/guides/token-key.md"), "sh rekey")[0]
 	expect(rekey, `^encrypted [2-9] values with the current key\nnothing needs a former key`)
 	expect(rekey, `^encrypted 0 values`)
 	n.complete(token, "during the change")
