@@ -22,9 +22,8 @@ import (
 )
 
 const (
-	identityGuide = "examples/identity/README.md"
-	oldTokenKey   = "q3Zr8Lw0v1XkT7bN5mHc2YfJ9dGs4PaE6uRi+oWx/Ck="
-	newTokenKey   = "Vb7n0Qe2Kx9Ls4Td1Mz8Hy3Rc6Jw5Fg+Ua/oPiNlE0A="
+	oldTokenKey = "q3Zr8Lw0v1XkT7bN5mHc2YfJ9dGs4PaE6uRi+oWx/Ck="
+	newTokenKey = "Vb7n0Qe2Kx9Ls4Td1Mz8Hy3Rc6Jw5Fg+Ua/oPiNlE0A="
 )
 
 // shoppers returns users of two tenants that have the same principals.
@@ -49,9 +48,14 @@ func allOrders() map[string]string {
 	return orders
 }
 
+// shownShop returns the source of the guide's server in a language.
+func shownShop(t *testing.T, language string) string {
+	return harness.Fenced(harness.ReadSection(t, "docs/guides/identity.md", "Verify it in your server"), language)[0]
+}
+
 // goShop starts the guide's Go server, and returns its URL.
 func goShop(t *testing.T, issuer string) string {
-	shown := harness.Fenced(harness.ReadSection(t, identityGuide, "A Go server"), "go")[0]
+	shown := shownShop(t, "go")
 	if !strings.Contains(harness.ReadFile(t, "test/interop/identityshop_test.go"), shown) {
 		t.Error("the guide's Go server differs from the one that is tested")
 	}
@@ -73,7 +77,7 @@ func pythonShop(t *testing.T, issuer string) string {
 	must(t, err)
 	directory := t.TempDir()
 	script := filepath.Join(directory, "server.py")
-	must(t, os.WriteFile(script, []byte(local.Replace(harness.Fenced(harness.ReadFile(t, identityGuide), "python")[0])), 0o600))
+	must(t, os.WriteFile(script, []byte(local.Replace(shownShop(t, "python"))), 0o600))
 	must(t, os.WriteFile(filepath.Join(directory, "shop.py"), append([]byte("ORDERS = "), orders...), 0o600))
 	listen(t, address, func() *exec.Cmd { return env.Command(t, "python", script) })
 	return url

@@ -46,7 +46,7 @@ func startWebUI(t *testing.T, env venv.Env) *webUI {
 	w := &webUI{t: t, model: mcptest.NewModel(t), executed: make(chan string, 100), release: make(chan struct{})}
 	w.model.AnswerWith(shopAssistant)
 	w.provider = oidcprovider.Start(t, time.Hour)
-	guide := strings.ReplaceAll(harness.ReadFile(t, "examples/open-webui/README.md"), "https://id.example.com", w.provider.Origin())
+	guide := strings.ReplaceAll(harness.ReadSection(t, "docs/guides/clients.md", "Open WebUI"), "https://id.example.com", w.provider.Origin())
 	w.serveRuntime(harness.Fenced(guide, "yaml")[0])
 
 	address, data, embeddings := testenv.ReservePort(t, "127.0.0.1"), t.TempDir(), httptest.NewServer(http.HandlerFunc(embedRandomly))

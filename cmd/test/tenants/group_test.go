@@ -27,7 +27,7 @@ func serveGroupRecipe(s *site, issuer string, payroll *mcptest.Server) (staff, f
 	s.write("specs/payroll.yaml", fmt.Sprintf("{name: payroll, model: m, mcp_servers: [{name: bank, url: %q, credential: bank-key}]}", payroll.URL()))
 	s.write("secrets.yaml", `finance: {"*": {bank-key: key-of-finance}}`)
 	s.write("script.yaml", "turns:\n- tool_calls: [{name: bank__pay}]\n- text: Done.\n")
-	recipe := harness.Fenced(harness.ReadFile(s.t, "examples/one-group/README.md"), "yaml")
+	recipe := harness.Fenced(harness.ReadSection(s.t, ssoGuide, "Offer an agent to only one group"), "yaml")
 	serve := func(file, httpSection string) *lifecycleNode {
 		host := newHost()
 		httpSection = regexp.MustCompile(`listen: \S+`).ReplaceAllString(httpSection, "listen: "+host+":8080")

@@ -42,7 +42,7 @@ func printChat(ctx context.Context, w io.Writer, user psych.User, id string) err
 
 func TestDocs_ChatHistoryIsTheTestedOne(t *testing.T) {
 	t.Parallel()
-	shown := harness.Fenced(harness.ReadFile(t, "examples/tickets/README.md"), "go history")[0]
+	shown := harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "go history")[0]
 	if !strings.Contains(harness.ReadFile(t, "test/e2e/runs/handlechat_test.go"), shown) {
 		t.Errorf("the guide's function differs from printChat:\n%s", shown)
 	}

@@ -26,16 +26,16 @@ func TestRecipes_TenantSharesOneLogin(t *testing.T) {
 	front := httptest.NewUnstartedServer(nil)
 	t.Cleanup(front.Close)
 	local := strings.NewReplacer("https://mcp.notion.com/mcp", notion.URL(), "https://agents.example.com", "http://"+front.Listener.Addr().String())
-	blocks := harness.Fenced(local.Replace(harness.ReadFile(t, "examples/shared-login/README.md")), "yaml")
+	blocks := harness.Fenced(local.Replace(harness.ReadSection(t, "docs/guides/gateway.md", "Share one login with a tenant")), "yaml")
 	versions := map[string]spec.Version{}
 	for _, block := range blocks[:2] {
-		version, err := spec.Parse("authorization.md", []byte(block))
+		version, err := spec.Parse("gateway.md", []byte(block))
 		if err != nil {
 			t.Fatal(err)
 		}
 		versions[version.Name()] = version
 	}
-	settings, err := config.Parse("authorization.md", []byte(blocks[2]))
+	settings, err := config.Parse("gateway.md", []byte(blocks[2]))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func TestRecipes_ConnectToLocalServers(t *testing.T) {
 	t.Parallel()
 	var recipes []spec.Server
 	var settings config.Config
-	for _, block := range harness.Fenced(harness.ReadFile(t, "examples/vendors/README.md"), "yaml") {
+	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/guides/vendors.md"), "yaml") {
 		var err error
 		if !strings.HasPrefix(block, "name:") {
 			if settings, err = config.Parse("vendors.md", []byte(block)); err != nil {

@@ -87,16 +87,16 @@ func TestRecipe_Alerts(t *testing.T) {
 
 func TestRecipe_Monitor(t *testing.T) {
 	startRecipe(t)
-	runRecipe(t, "monitor.py", "examples/monitor/README.md")
+	runRecipe(t, "monitor.py", "docs/guides/schedules.md", "SECTION=Report only what is new")
 }
 
 func TestRecipe_GroupChat(t *testing.T) {
 	startRecipe(t)
-	runRecipe(t, "groupchat.py", "examples/group-chat/README.md")
+	runRecipe(t, "groupchat.py", "docs/guides/recipes.md", "SECTION=A bot in a group chat")
 }
 
 func TestRecipe_CustomerServers(t *testing.T) {
 	startRecipe(t)
 	_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-	runRecipe(t, "customers.py", "examples/customer-servers/README.md", "OAUTH_SERVER="+server.URL())
+	runRecipe(t, "customers.py", "docs/guides/administration.md", "SECTION=Let customers add their own servers", "OAUTH_SERVER="+server.URL())
 }

@@ -1,4 +1,4 @@
-"""Tests examples/customer-servers/README.md. OAUTH_SERVER is the URL of an MCP server that needs a login."""
+"""Tests a section of docs/guides/administration.md. OAUTH_SERVER is the URL of an MCP server that needs a login."""
 
 import contextlib
 import os

@@ -1,6 +1,6 @@
 """Runs the blocks of a page of the manual against "runtime serve", with a mock model and mock servers.
 
-recipes_linux_test.go starts each script in an empty directory, with the page's path in GUIDE.
+recipes_linux_test.go starts each script in an empty directory, with the page's path in GUIDE. SECTION may name one of its headings.
 """
 
 import contextlib
@@ -30,9 +30,17 @@ Handler = Callable[[Message, bytes], tuple[int, str, str] | None]
 Call = tuple[str, dict[str, Any]]
 
 
-def blocks(language: str) -> list[str]:
+def page_text() -> str:
     text = Path(os.environ["GUIDE"]).read_text(encoding="utf-8")
-    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
+    if heading := os.environ.get("SECTION"):
+        _, found, rest = text.partition(f"\n## {heading}\n")
+        assert found, f"the page has no section {heading!r}"
+        return rest.partition("\n## ")[0]
+    return text
+
+
+def blocks(language: str) -> list[str]:
+    return re.findall(rf"```{language}\n(.*?)```", page_text(), re.DOTALL)
 
 
 def documents() -> list[Any]:

@@ -1,4 +1,4 @@
-"""Tests examples/group-chat/README.md."""
+"""Tests a section of docs/guides/recipes.md."""
 
 import uuid
 from typing import Any

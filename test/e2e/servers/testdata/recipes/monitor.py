@@ -1,4 +1,4 @@
-"""Tests examples/monitor/README.md."""
+"""Tests a section of docs/guides/schedules.md."""
 
 import base64
 import json
@@ -13,7 +13,7 @@ from typing import Any
 
 import psych_client
 
-from fixture import HANG, Call, Model, Server, documents, equal, listen, load, serve
+from fixture import HANG, Call, Model, Server, documents, equal, listen, load, page_text, serve
 
 SECRET = "whsec_" + base64.b64encode(os.urandom(32)).decode()
 
@@ -63,7 +63,7 @@ secrets = Path("secrets.json").absolute()
 secrets.touch(0o600)
 secrets.write_text(json.dumps({"acme": {"*": {"signing": SECRET}}}))
 config["secrets"] = {"file": str(secrets)}
-(settings,) = re.findall(r"Schedule it with `(.*?)`", Path(os.environ["GUIDE"]).read_text(encoding="utf-8"))
+(settings,) = re.findall(r"Schedule it with `(.*?)`", page_text())
 
 with serve(model, [spec], config, "acme", []) as client:
     page = load()
