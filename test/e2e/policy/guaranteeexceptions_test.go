@@ -98,7 +98,7 @@ func init() {
 		instead: isCancelledByStop,
 	}, {
 		guarantee: "Stop", tools: []string{"unannotated-server", "function"},
-		page: "guides/durable.md", quote: "if that finished and its tool is a function or has no annotations",
+		page: "guides/durable.md", quote: "none after a successful call of a function or of a tool without annotations",
 		instead: repeatsAStoppedWrite,
 	}, {
 		guarantee: "Stop", tools: []string{"front-end-tool"},
