@@ -127,6 +127,7 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 			withSpec(`{"mcp_servers":[{"headers":{"X-Project-Key":{"public":true,"value":"support"}}}]}`),
 			withSpec(`{"mcp_servers":[{"overrides":{"find":{"arguments":{"q":"A name."},"description":"Finds."}}}]}`),
 			journal.Resumed{RepeatOnly: true},
+			journal.RunStarted{Parent: &journal.Parent{RootSpec: "desk", ViaSpecs: []string{"claims"}}},
 		},
 		"@19": {
 			withSpec(`{"mcp_servers":[{"overrides":{"*":{"invented":1}}}]}`),
