@@ -10,6 +10,7 @@ imagePullSecrets: []
 existingSecret: psych
 
 # The content of runtime.yaml. It is merged over the chart's settings, and stored in a ConfigMap.
+# "secrets: {token_key: null}" removes the chart's token key, so that one node on SQLite generates its own.
 config: {}
 
 # Published Specs by file name, without the extension. Each is a mapping or a string (--set-file).

@@ -150,6 +150,22 @@ func TestChart_KeepsOwnMemorySettings(t *testing.T) {
 	}
 }
 
+// null is the only way to remove the chart's default. Any other empty protection must reach the runtime, which rejects it.
+func TestChart_OmitsATokenKeyThatIsNull(t *testing.T) {
+	t.Parallel()
+	for secrets, want := range map[string]string{
+		`{}`:                  "token_key: token-key",
+		`{token_key: null}`:   "",
+		`{token_key: ""}`:     `token_key: ""`,
+		`{content_key: null}`: "content_key: null",
+	} {
+		got := render(t, "image: psych\nconfig: {secrets: "+secrets+"}")["ConfigMap/psych-config"].Get(`data.runtime\.yaml`).Str
+		if !strings.Contains(got, "identity_key") || !strings.Contains(got, want) || strings.Contains(got, "token_key") != (want != "") {
+			t.Errorf("%s: want %q, got:\n%s", secrets, want, got)
+		}
+	}
+}
+
 func TestChart_RendersDocumentedSandboxValues(t *testing.T) {
 	t.Parallel()
 	values := harness.Fenced(harness.ReadFile(t, "docs/guides/kubernetes.md"), "yaml sandbox")[0]

@@ -53,7 +53,12 @@ token_store: sqlite:/var/lib/psych/tokens.db
 {{- if dig "serve" "drain" "" .Values.config }}
 {{- fail "set drainSeconds instead of config.serve.drain, so that the termination grace period matches" }}
 {{- end }}
-{{- mergeOverwrite (include "psych.defaults" . | fromYaml) .Values.config | toYaml }}
+{{- $config := mergeOverwrite (include "psych.defaults" . | fromYaml) .Values.config }}
+{{- /* In Helm, null removes a default. The runtime rejects an empty token_key, so omit the key. */}}
+{{- if and (kindIs "map" $config.secrets) (kindIs "invalid" $config.secrets.token_key) }}
+{{- $_ := unset $config.secrets "token_key" }}
+{{- end }}
+{{- toYaml $config }}
 {{- end }}
 
 {{- define "psych.httpPort" -}}
