@@ -54,6 +54,9 @@ func (o *obstacles) view(ctx context.Context, state *schedule.State) journal.Sch
 func (o *obstacles) find(ctx context.Context, state *schedule.State) string {
 	_, err := o.sources.version(state)
 	if failure.KindOf(err) == failure.KindAccessDenied {
+		if o.sources.mayPredateSpec(state) {
+			return ""
+		}
 		if o.sync(ctx) != nil { // another process may have just published the Spec
 			return ""
 		}
