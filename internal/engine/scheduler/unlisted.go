@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -33,5 +34,5 @@ func (s *Scheduler) checkListed(e inspect, run *runlog.Summary, limit time.Durat
 	case !now.Before(deadline):
 		return nil
 	}
-	return err
+	return fmt.Errorf("%w; the Run is left to a process that lists it, and fails after its limits.deadline if there is none", err)
 }
