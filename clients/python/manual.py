@@ -9,6 +9,7 @@ import importlib
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -21,10 +22,12 @@ from unittest import mock
 
 import httpx
 import uvicorn
+import yaml
 
 import psych_client
 from psych_client.testing import serve
 
+BACKEND = Path(os.environ["DOCS"], "../examples/fastapi")
 SPEC = {"name": "agent", "model": "m", "client_tools": True}
 SECRET = "whsec_" + base64.b64encode(os.urandom(32)).decode()
 SHOP = '''
@@ -150,18 +153,16 @@ def refund_turns(order: int, cents: int) -> list[dict[str, Any]]:
 
 
 def backend_config(url: str) -> dict[str, Any]:
-    """Returns the rule that the backend's page shows, and a webhook for the backend at url."""
-    page = Path(os.environ["DOCS"], "../examples/fastapi/README.md").read_text(encoding="utf-8")
-    [(name, tool, when, then)] = re.findall(r'- \{name: (\S+), tools: \[(\w+)\], when: "(.+)", then: (\w+)\}', page)
+    """Returns the example's rules, and a webhook for the backend at url."""
     return {
-        "rules": [{"name": name, "tools": [tool], "when": when, "then": then}],
+        "rules": yaml.safe_load((BACKEND / "runtime.yaml").read_text(encoding="utf-8"))["rules"],
         "tenants": {"test": {"webhooks": {"backend": {"url": url + "/webhook", "credential": "signing"}}}},
     }
 
 
 def serves_the_backend() -> None:
     """The browser leaves immediately. The rule allows the first refund, and an approver approves the second."""
-    Path("backend.py").write_text(example("../examples/fastapi/README.md", "FastAPI"))
+    shutil.copy(BACKEND / "backend.py", ".")
     turns = [*refund_turns(7, 500), *refund_turns(8, 90000), {"expect": "ann", "text": "Done."}]
     listener = socket.create_server(("127.0.0.1", 0))
     url = f"http://127.0.0.1:{listener.getsockname()[1]}"

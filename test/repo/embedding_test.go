@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// loopbackEgress is added to the guide's worker, because its MCP server is replaced with one on loopback.
+// loopbackEgress is added to the guide's program, because its MCP server is replaced with one on loopback.
 const loopbackEgress = `package main
 
 import (
@@ -55,29 +55,25 @@ func checkExcerpt(t *testing.T, excerpt, whole string) {
 func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	t.Parallel()
 	guide := harness.ReadFile(t, "examples/tickets/README.md")
-	shop := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+	shop := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find_order", nil)))
 	model := mcptest.NewModel(t,
-		mcptest.Ask(mcptest.ModelCall{Name: "shop__find", Arguments: `{}`}),
-		mcptest.Ask(mcptest.ModelCall{Name: "refund", Arguments: `{"id":7}`}),
-		mcptest.Say("Order 7 is refunded."))
+		mcptest.Ask(mcptest.ModelCall{Name: "shop__find_order", Arguments: `{}`}),
+		mcptest.Ask(mcptest.ModelCall{Name: "refund", Arguments: `{"id":1042}`}),
+		mcptest.Say("Order 1042 is refunded."))
 
-	source := harness.Fenced(guide, "go")[0]
+	source := harness.ReadFile(t, "examples/tickets/main.go")
 	checkExcerpt(t, harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "go stream")[0], source)
-	source = mustReplace(t, source, "https://api.openai.com/v1", model.URL())
-	source = mustReplace(t, source, "https://shop.example.com/mcp", shop.URL())
-	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")
-	dir := newModule(t, source)
-	testfail.On(t, os.WriteFile(filepath.Join(dir, "egress.go"), []byte(loopbackEgress), 0o600))
+	dir := newModule(t, mustReplace(t, source, "http://127.0.0.1:7070/mcp", shop.URL()))
 	runOffline(t, dir, "go mod tidy && go build -ldflags=-s -o worker .")
 
-	worker := "OPENAI_API_KEY=test PSYCH_SECRET__acme__ann__shop=anns-token ./worker 2>log"
+	worker := "OPENAI_BASE_URL=" + model.URL() + " OPENAI_API_KEY=test PSYCH_SECRET__acme__ann__shop=anns-token ./worker 2>log"
 	if out, want := run(t, dir, worker), harness.Fenced(guide, "text")[0]; out != want {
 		t.Errorf("printed:\n%s\nwant:\n%s\nlog:\n%s", out, want, run(t, dir, "cat log"))
 	}
 	if calls := shop.Requests("tools/call"); len(calls) != 1 || calls[0].Header.Get("Authorization") != "Bearer anns-token" {
 		t.Errorf("the shop received %d calls, or not Ann's token", len(calls))
 	}
-	if out, want := run(t, dir, worker), "Order 7 is refunded.\n"; out != want {
+	if out, want := run(t, dir, worker), "Order 1042 is refunded.\n"; out != want {
 		t.Errorf("after a restart, the worker printed:\n%s\nwant:\n%s", out, want)
 	}
 }

@@ -1,6 +1,7 @@
 package servers_test
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -24,7 +25,7 @@ func startRecipe(t *testing.T, programs ...string) {
 	t.Parallel()
 }
 
-// runRecipe runs a script of testdata/recipes, which executes the code of a guide against "runtime serve".
+// runRecipe runs a script of testdata/recipes, which executes the code of a guide or an example against "runtime serve".
 func runRecipe(t *testing.T, script, guide string, variables ...string) {
 	t.Helper()
 	scripts := testenv.Path("test", "e2e", "servers", "testdata", "recipes")
@@ -32,8 +33,13 @@ func runRecipe(t *testing.T, script, guide string, variables ...string) {
 
 	// The go command caches a result until a file that the test itself has opened changes.
 	harness.ReadFile(t, guide)
-	for _, directory := range []string{scripts, filepath.Join(client, "psych_client")} {
-		sources, err := filepath.Glob(filepath.Join(directory, "*.py"))
+	patterns := []string{filepath.Join(scripts, "*.py"), filepath.Join(client, "psych_client", "*.py")}
+	if filepath.Base(guide) == "README.md" {
+		example := testenv.Path(filepath.Dir(guide))
+		patterns = append(patterns, filepath.Join(example, "*.py"), filepath.Join(example, "*.yaml"))
+	}
+	for _, pattern := range patterns {
+		sources, err := filepath.Glob(pattern)
 		testfail.On(t, err)
 		for _, source := range sources {
 			_, err := os.Stat(source)
@@ -49,6 +55,8 @@ func runRecipe(t *testing.T, script, guide string, variables ...string) {
 		"PYTHONPATH="+client,
 		"PSYCH_RUNTIME="+testenv.RuntimeBinary(t),
 		"GUIDE="+testenv.Path(guide),
+		fmt.Sprint("RUNTIME_PORT=", testenv.ReservePort(t, "127.0.0.1").Port()),
+		fmt.Sprint("BACKEND_PORT=", testenv.ReservePort(t, "127.0.0.1").Port()),
 	)
 	command.Env = append(command.Env, variables...)
 	if output, err := command.CombinedOutput(); err != nil {
@@ -57,7 +65,7 @@ func runRecipe(t *testing.T, script, guide string, variables ...string) {
 }
 
 func TestRecipe_CodingAgent(t *testing.T) {
-	startRecipe(t, "bwrap", "git", "node")
+	startRecipe(t, "bwrap", "curl", "git", "node")
 	shell := npm.Install(t, "shell-server", os.DirFS("testdata/shell"))
 	runRecipe(t, "coding.py", "examples/coding-agent/README.md", "SHELL_SERVER="+shell)
 }
@@ -81,8 +89,19 @@ func TestRecipe_MailAssistant(t *testing.T) {
 }
 
 func TestRecipe_Alerts(t *testing.T) {
-	startRecipe(t)
+	startRecipe(t, "curl", "openssl")
 	runRecipe(t, "alerts.py", "examples/alerts/README.md")
+}
+
+// This runs the page's commands. TestFunctions in test/e2e/clients tests the backend in depth.
+func TestRecipe_FastAPI(t *testing.T) {
+	startRecipe(t, "curl", "openssl")
+	runRecipe(t, "chatbackend.py", "examples/fastapi/README.md")
+}
+
+func TestRecipe_Retrieval(t *testing.T) {
+	startRecipe(t)
+	runRecipe(t, "retrieval.py", "docs/guides/recipes.md", "SECTION=Retrieval (RAG)")
 }
 
 func TestRecipe_Monitor(t *testing.T) {

@@ -21,21 +21,17 @@ import (
 	"github.com/psych-systems/psych-go/launcher"
 )
 
-// browserLauncher returns the launcher of the Playwright server from examples/browser-agent/README.md.
+// browserLauncher returns the launcher of the Playwright server from examples/browser-agent.
 func browserLauncher(t *testing.T) launcher.Config {
 	testenv.Program(t, "bwrap")
 	testenv.Program(t, "/usr/lib/chromium/chromium")
 	dir := t.TempDir()
 	installed := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
 	testfail.On(t, os.Symlink(installed, filepath.Join(dir, "servers")))
-	example := harness.Fenced(harness.ReadFile(t, "examples/browser-agent/README.md"), "yaml")[0]
+	example := strings.ReplaceAll(harness.ReadFile(t, "examples/browser-agent/runtime.yaml"), "${NODE:-/usr/bin/node}", testenv.Program(t, "node"))
 	parsed, err := config.Parse(filepath.Join(dir, "runtime.yaml"), []byte(example))
 	testfail.On(t, err)
 	server := parsed.Launchers["browser"]
-	if node := testenv.Program(t, "node"); !strings.HasPrefix(node, "/usr/") {
-		server.Mounts = append(server.Mounts, launcher.Mount{Source: node, Target: "/opt/node"})
-		server.Command = append([]string{"/opt/node"}, server.Command...)
-	}
 	// The server's own limits of a few seconds are too short for a busy machine.
 	server.Command = append(server.Command, "--timeout-action", fmt.Sprint(testenv.HangTimeout.Milliseconds()))
 	return server

@@ -1,4 +1,4 @@
-"""Tests examples/alerts/README.md with Alertmanager's payloads and the runtime's webhooks."""
+"""Tests examples/alerts with Alertmanager's payloads and the runtime's webhooks."""
 
 import base64
 import contextlib
@@ -12,9 +12,10 @@ from email.message import Message
 from pathlib import Path
 from typing import Any
 
+import httpx
 import psych_client
 
-from fixture import HANG, Call, Model, Server, documents, equal, listen, load, outcomes, serve, until
+from fixture import HANG, Call, Model, Server, equal, example_documents, follow_readme, listen, load, outcomes, serve, until
 
 SECRET = "whsec_" + base64.b64encode(os.urandom(32)).decode()
 READ: Call = ("ops__read", {})
@@ -27,7 +28,7 @@ sys.modules["pager"] = types.SimpleNamespace(post=posts.put)  # type: ignore[ass
 
 @contextlib.contextmanager
 def deployment(server: Server, **settings: Any) -> Iterator[Any]:
-    """Yields the page's module, which receives the webhooks."""
+    """Yields the example's module, which receives the webhooks."""
     seen: set[str] = set()
 
     def receive(headers: Message, body: bytes) -> tuple[int, str, str]:
@@ -37,15 +38,15 @@ def deployment(server: Server, **settings: Any) -> Iterator[Any]:
             page.on_event(event)
         return 200, "text/plain", ""
 
-    (config,) = documents()
+    config, spec = example_documents()
     config["tenants"]["ops"]["webhooks"]["reports"]["url"] = listen(receive)
     secrets = Path("secrets.json").absolute()
     secrets.touch(0o600)
     secrets.write_text(json.dumps({"ops": {"*": {"signing": SECRET}}}))
     config["secrets"] = {"file": str(secrets)}
-    spec = {"name": "oncall", "model": "m", "mcp_servers": [{"name": "ops", "url": server.url}], "limits": {"max_turns": 3}}
+    spec |= {"mcp_servers": [{"name": "ops", "url": server.url}], "limits": {"max_turns": 3}}
     with serve(model, [spec], config | settings, "ops", []):
-        page = load()
+        page = load("oncall.py")
         yield page
 
 
@@ -135,6 +136,17 @@ def reports_after_an_expired_approval(page: Any) -> None:
     equal(run.read()["status"], "abandoned")
 
 
+def runs_as_its_page_says() -> None:
+    with follow_readme(model) as output:
+        until(lambda: "REPORT: I read:" in output())
+        assert "The disk of db-1 is full" in output()
+        backend = f"http://127.0.0.1:{os.environ['BACKEND_PORT']}"
+        for path in ("/alerts", "/webhook"):
+            for headers in ({}, {"Authorization": "Bearer wrong"}):
+                equal(httpx.post(backend + path, json={"alerts": []}, headers=headers, trust_env=False, timeout=HANG).status_code, 401)
+
+
+runs_as_its_page_says()
 ops = Server()
 with deployment(ops, serve={"runs_per_tenant": 1}) as backend:
     starts_one_run_for_each_episode(backend)

@@ -1,13 +1,29 @@
-"""Tests examples/browser-agent/README.md with Playwright, Chromium and the filesystem server."""
+"""Tests examples/browser-agent with Playwright, Chromium and the filesystem server."""
 
 import os
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 from email.message import Message
 from pathlib import Path
 
 import psych_client
 
-from fixture import HANG, Call, Model, check_pins, documents, equal, lasting_store, listen, locate_launchers, outcomes, serve, until
+from fixture import (
+    HANG,
+    Call,
+    Model,
+    check_pins,
+    documents,
+    equal,
+    example_documents,
+    follow_readme,
+    lasting_store,
+    listen,
+    locate_launchers,
+    outcomes,
+    serve,
+    until,
+)
 
 INVOICE = "%PDF-1.4 one pen"
 orders: list[bytes] = []
@@ -110,12 +126,20 @@ def holds_only_the_expected_wording(ann: psych_client.Client) -> None:
 
 
 check_pins(os.environ["BROWSER_SERVER"], os.environ["FILE_SERVER"])
-config, spec, unsafe = documents()
+config, spec = example_documents()
+(unsafe,) = documents()
 locate_launchers(config, os.environ["BROWSER_SERVER"])
 config["launchers"]["downloads"]["mounts"][0]["source"] = os.environ["FILE_SERVER"]
 # The server's own limits of a few seconds are too short for a busy machine.
 config["launchers"]["browser"]["command"] += ["--timeout-action", str(HANG * 1000)]
 model = Model()
+
+# The page installs both servers in one directory. The second keeps its own dependencies here, in case their versions differ.
+shutil.copytree(os.environ["BROWSER_SERVER"], "both", symlinks=True)
+shutil.copytree(os.environ["FILE_SERVER"], "both/files", symlinks=True)
+Path("both/node_modules/.bin/mcp-server-filesystem").symlink_to("../../files/node_modules/.bin/mcp-server-filesystem")
+with follow_readme(model, servers=os.path.abspath("both")) as output:
+    assert "browser__browser_click" in output() and "downloads__read_media_file" in output()
 
 store = lasting_store()
 with serve(model, [spec], config | store, "acme", ["delegate", "approver"]) as client:

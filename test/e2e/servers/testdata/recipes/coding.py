@@ -1,4 +1,4 @@
-"""Tests examples/coding-agent/README.md with the real shell server."""
+"""Tests examples/coding-agent with the real shell server."""
 
 import errno
 import os
@@ -6,7 +6,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from fixture import Call, Model, check_pins, documents, equal, lasting_store, load, locate_launchers, outcomes, serve
+from fixture import Call, Model, check_pins, equal, example_documents, follow_readme, lasting_store, load, locate_launchers, outcomes, serve
 
 
 def shell(command: str) -> Call:
@@ -31,7 +31,7 @@ git("add", ".")
 git("commit", "--quiet", "--message", "Start")
 
 check_pins(os.environ["SHELL_SERVER"])
-config, spec = documents()
+config, spec = example_documents()
 locate_launchers(config, os.environ["SHELL_SERVER"])
 finish = shell("cd /work/repo && " + spec["instructions"].splitlines()[-1])
 (server,) = spec["mcp_servers"]
@@ -40,8 +40,12 @@ impatient = spec | {"name": "impatient", "mcp_servers": [server | {"timeout": "5
 per_run = spec | {"name": "per-run", "mcp_servers": [server | {"session": "run"}]}
 model = Model()
 
+model.scripts["hello.sh"] = [[shell("echo 'echo Hello' > repo/hello.sh")], [finish]]
+with follow_readme(model, servers=os.environ["SHELL_SERVER"]) as output:
+    assert "1 file changed, 1 insertion" in output()
+
 with serve(model, [spec, impatient, per_run], config, "acme", ["delegate"]) as client:
-    page = load()
+    page = load("solve.py")
 
     # Each patch has only its own job's change, and applies to the backend's clone.
     first = page.solve("mirror", model.script(shell("echo new > repo/a.txt"), finish))
@@ -69,7 +73,7 @@ with serve(model, [spec, impatient, per_run], config, "acme", ["delegate"]) as c
 
 # There are more jobs than the tenant may have processes.
 with serve(model, [spec], config, "acme", ["delegate"]):
-    page = load()
+    page = load("solve.py")
     jobs = config["tenants"]["acme"]["max_processes"] + 2
     with ThreadPoolExecutor(jobs) as pool:
         list(pool.map(patches_every_edit, range(jobs)))

@@ -1,4 +1,4 @@
-"""Runs the blocks of a page of the manual against "runtime serve", with a mock model and mock servers.
+"""Runs the blocks of a guide, or the files of an example, against "runtime serve", with a mock model and mock servers.
 
 recipes_linux_test.go starts each script in an empty directory, with the page's path in GUIDE. SECTION may name one of its headings.
 """
@@ -9,6 +9,9 @@ import json
 import os
 import re
 import shutil
+import signal
+import subprocess
+import sys
 import threading
 import time
 import types
@@ -25,6 +28,8 @@ from psych_client import testing
 
 # This many seconds only prevent a hang.
 HANG = 240
+# An example's files are beside its page.
+EXAMPLE = Path(os.environ["GUIDE"]).parent
 
 Handler = Callable[[Message, bytes], tuple[int, str, str] | None]
 Call = tuple[str, dict[str, Any]]
@@ -47,10 +52,23 @@ def documents() -> list[Any]:
     return [yaml.safe_load(block) for block in blocks("yaml")]
 
 
-def load() -> Any:
-    """Executes the page's Python code, and returns it as a module."""
+def read_file(name: str) -> str:
+    return (EXAMPLE / name).read_text(encoding="utf-8")
+
+
+def example_documents() -> tuple[Any, Any]:
+    """Returns the example's configuration and its Spec. The configuration lacks the fields that a test sets itself."""
+    config = yaml.safe_load(read_file("runtime.yaml"))
+    for field in ("store", "specs", "model", "secrets", "http"):
+        del config[field]
+    return config, yaml.safe_load(read_file("agent.yaml"))
+
+
+def load(name: str = "") -> Any:
+    """Executes one of the example's Python files, or else the page's Python code, and returns it as a module."""
     module = types.ModuleType("page")
-    exec(compile(blocks("python")[0], os.environ["GUIDE"], "exec"), module.__dict__)
+    source = read_file(name) if name else blocks("python")[0]
+    exec(compile(source, name or os.environ["GUIDE"], "exec"), module.__dict__)
     return module
 
 
@@ -175,7 +193,7 @@ def check_pins(*directories: str) -> None:
     for directory in directories:
         dependencies = json.loads(Path(directory, "package.json").read_text())["dependencies"]
         tested.update(f"{name}@{version}" for name, version in dependencies.items())
-    (packages,) = re.findall(r"`npm install --prefix servers (.*?)`", Path(os.environ["GUIDE"]).read_text(encoding="utf-8"))
+    (packages,) = re.findall(r"npm install --prefix servers (.*)", page_text())
     equal(set(packages.split()) - tested, set())
 
 
@@ -186,13 +204,10 @@ def lasting_store() -> dict[str, str]:
 
 def locate_launchers(config: dict[str, Any], packages: str) -> None:
     """Makes the mounts absolute, because the configuration is written elsewhere. packages replaces the source "servers"."""
-    node = os.path.realpath(shutil.which("node") or "node")
+    known = {"servers": packages, "${NODE:-/usr/bin/node}": os.path.realpath(shutil.which("node") or "node")}
     for launcher in config["launchers"].values():
         for mount in launcher["mounts"]:
-            mount["source"] = packages if mount["source"] == "servers" else os.path.abspath(mount["source"])
-        if not node.startswith("/usr/"):
-            launcher["mounts"].append({"source": node, "target": "/opt/node"})
-            launcher["command"].insert(0, "/opt/node")
+            mount["source"] = known.get(mount["source"]) or os.path.abspath(mount["source"])
     config["timeouts"] = {"connect": f"{HANG}s"}
 
 
@@ -215,6 +230,45 @@ def serve(model: Model, specs: list[Any], config: dict[str, Any], tenant: str, r
         os.environ.update(PSYCH_URL=served.url, PSYCH_TOKEN=token)
         with psych_client.Client(served.url, token, timeout=HANG) as client:
             yield client
+
+
+@contextlib.contextmanager
+def follow_readme(model: Model, **servers: str) -> Iterator[Callable[[], str]]:
+    """Runs the page's commands in a copy of the example, on free ports. It yields a function that returns their output so far.
+
+    The block "sh install" needs a registry, so it is skipped. servers maps a directory that it would create to the installed one.
+    """
+
+    def localize(text: str) -> str:
+        return text.replace("8080", os.environ["RUNTIME_PORT"]).replace("8000", os.environ["BACKEND_PORT"])
+
+    directory = Path(f"copy-{uuid.uuid4().hex}").absolute()
+    (directory / "bin").mkdir(parents=True)
+    # The release archive has only the files that a page links to, so copy no others.
+    for name in re.findall(r"\]\((\w+\.(?:py|yaml))\)", page_text()):
+        (directory / name).write_text(localize(read_file(name)), encoding="utf-8")
+    for name, installed in servers.items():
+        (directory / name).symlink_to(installed)
+    (directory / "bin" / "runtime").symlink_to(os.environ["PSYCH_RUNTIME"])
+    environment = os.environ | {
+        "PATH": os.pathsep.join([str(directory / "bin"), os.path.dirname(sys.executable), os.environ["PATH"]]),
+        "OPENAI_BASE_URL": model.url,
+        "OPENAI_API_KEY": "test-key",
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "TMPDIR": str(directory),
+    }
+    log = directory / "output"
+    script = "set -e\n" + localize("".join(blocks("sh")))
+    with log.open("ab") as output:
+        shell = subprocess.Popen(["bash", "-c", script], cwd=directory, env=environment, stdout=output, stderr=output, process_group=0)
+    try:
+        equal(shell.wait(HANG), 0)
+        until(lambda: "HTTP interface is at" in log.read_text())
+        yield log.read_text
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)  # the servers that the commands left in the background
+        print(log.read_text())
 
 
 def outcomes(client: psych_client.Client, run_id: str) -> list[str]:

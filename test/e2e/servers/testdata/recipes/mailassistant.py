@@ -1,4 +1,4 @@
-"""Tests examples/mail-assistant/README.md with Dovecot, mcp-email-server, and the console in Chromium."""
+"""Tests examples/mail-assistant with Dovecot, mcp-email-server, and the console in Chromium."""
 
 import json
 import os
@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import psych_client
+import yaml
 from psych_client import testing
 
-from fixture import HANG, Call, Model, blocks, documents, equal
+from fixture import HANG, Call, Model, blocks, equal, example_documents, follow_readme
 from mailhost import MailHost, mail_host
 
 # This address contains Ann's.
@@ -95,12 +96,17 @@ def approve_mail(run: psych_client.Run) -> None:
     equal(run.result().status, "completed")
 
 
-config, secrets, spec = documents()
 model = Model()
+with follow_readme(model, servers=os.environ["MAIL_SERVER"]) as output:
+    equal(output().count("psych_"), 2)  # the users' tokens
+
+config, spec = example_documents()
+writing_secrets, starting = blocks("sh")
+secrets = yaml.safe_load(writing_secrets.partition("<<'EOF'\n")[2].removesuffix("EOF\n"))
 others = {"ann": "bob", "bob": "ann"}
 tokens = {
     user: subprocess.check_output([os.environ["PSYCH_RUNTIME"], *shlex.split(command)[1:]], text=True).strip()
-    for user, command in zip(others, blocks("sh")[0].splitlines(), strict=True)
+    for user, command in zip(others, starting.splitlines()[:2], strict=True)
 }
 passwords = {own["mail-address"]: own["mail-password"] for own in secrets["acme"].values()}
 Path("secrets.json").touch(0o600)
