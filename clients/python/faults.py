@@ -6,6 +6,7 @@ import logging
 import logging.handlers
 import pickle
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -162,8 +163,31 @@ def check_stream_text() -> None:
         "= ! =b .b": "b",
         "+a / .": "a#",
         "= .a": "a",
+        "+ab +cd | +a | +abc + +de +f =abcdef .abcdef": "abcdef",
+        "+abc | +a +c +c =acc .acc": "abc#\n\nacc",
+        "=a + +b | + +b +b =bb .bb": "a\n\nbb",
     }.items():
         assert streamed(script) == want, script
+    check_stream_text_is_linear()
+
+
+def check_stream_text_is_linear() -> None:
+    """A long response is not compared with itself for each delta."""
+    comparisons = 0
+
+    def count(_frame: object, event: str, function: object) -> None:
+        nonlocal comparisons
+        text = getattr(function, "__self__", None)
+        if event == "c_call" and isinstance(text, str) and text.startswith("§§"):
+            comparisons += 1
+
+    long = "§" * 1000
+    sys.setprofile(count)
+    try:
+        assert streamed(f"{'+§ ' * len(long)}={long} .{long}") == long
+    finally:
+        sys.setprofile(None)
+    assert comparisons < 10, comparisons
 
 
 def check_stream_text_is_a_generator() -> None:

@@ -81,9 +81,26 @@ for (const [script, want] of [
   ["= ! =b .b", "b"],
   ["+a / .", "a#"],
   ["= .a", "a"],
+  ["+ab +cd | +a | +abc + +de +f =abcdef .abcdef", "abcdef"],
+  ["+abc | +a +c +c =acc .acc", "abc#\n\nacc"],
+  ["=a + +b | + +b +b =bb .bb", "a\n\nbb"],
 ]) {
   assert.equal(await streamed(script), want, script);
 }
+
+// A long response is not compared with itself for each delta, not even while a new connection repeats it.
+const startsWith = Object.getOwnPropertyDescriptor(String.prototype, "startsWith") ?? {};
+let compared = 0;
+/** @this {string} @param {string} prefix @param {number} [at] */
+function countingStartsWith(prefix, at) {
+  if (prefix.includes("§")) compared += prefix.length;
+  return startsWith.value.call(this, prefix, at);
+}
+Reflect.defineProperty(String.prototype, "startsWith", { ...startsWith, value: countingStartsWith });
+const long = "§".repeat(1000);
+assert.equal(await streamed(`${"+§ ".repeat(500)}| ${"+§ ".repeat(1000)}=${long} .${long}`), long);
+Reflect.defineProperty(String.prototype, "startsWith", startsWith);
+assert.ok(compared <= 3 * long.length, `${compared} characters were compared`);
 
 const thoughts = [
   ["reasoning_delta", "Lost", "Lost", ""],

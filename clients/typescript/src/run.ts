@@ -85,6 +85,11 @@ function needsDecision(run: Schemas["Run"]): boolean {
   return (isIdle || isMember) && run.waits.length > 0;
 }
 
+/** Puts a blank line between two texts. Array.join would copy both for each delta, whereas + only refers to them. */
+function joinResponses(earlier: string, later: string): string {
+  return earlier && later ? earlier + "\n\n" + later : earlier || later;
+}
+
 /** An MCP elicitation request. */
 interface InputRequest {
   params?: { mode?: string };
@@ -147,7 +152,7 @@ export class Run {
       if (data.type === "text_reset") text = reasoning = "";
       const whole = data.type === "model_call_finished" || data.type === "run_finished" ? data.text : undefined;
       // run_finished repeats the last response.
-      const runText = data.type === "run_finished" ? recorded || data.text : [recorded, whole ?? text].filter(Boolean).join("\n\n");
+      const runText = data.type === "run_finished" ? recorded || data.text : joinResponses(recorded, whole ?? text);
       if (data.type === "model_call_finished") recorded = runText;
       yield { type: data.type, data, text: whole ?? text, runText, reasoning } as Event;
       if (whole !== undefined) text = reasoning = "";
@@ -177,13 +182,13 @@ export class Run {
     let run = first;
     const hasReachedWait = () => needsDecision(run) && delivery.after >= run.seq;
     if (blocker || hasReachedWait()) return onStop(this.#resultOf(run, blocker));
-    let text = "";
+    delivery.rewind();
     for await (const event of this.#transport.events(this.id, delivery.after, signal)) {
-      // A new connection sends the response from its start.
-      if (!event || event.type === "text_reset" || event.type === "model_call_finished") text = "";
-      if (!event) continue;
-      if (event.type === "text_delta") text += event.text ?? "";
-      const chunk = delivery.advance(event, text, withdrawn);
+      if (!event) {
+        delivery.rewind();
+        continue;
+      }
+      const chunk = delivery.advance(event, withdrawn);
       if (chunk) yield chunk;
       const mayWait = event.type === "suspended" || event.type === "retry_scheduled";
       if (mayWait && event.seq > run.seq) run = await this.#executeCalls(signal);

@@ -17,19 +17,27 @@ class Delivery:
         self.after = after
         self._is_whole = after == 0
         self._has_text = False
-        self._current = ""  # the delivered part of the response that is in progress
         self._previous = ""  # the last recorded response
+        self._set_current("")
 
-    def advance(self, event: Mapping[str, Any], text: str, withdrawn: str) -> str:
-        """Returns what to append after an event. text is that of the current response, and withdrawn is the notice."""
+    def rewind(self) -> None:
+        """Notes that the current response will arrive from its start, as on a new connection."""
+        self._set_current("".join(self._current))
+        self._arrived = 0
+
+    def advance(self, event: Mapping[str, Any], withdrawn: str) -> str:
+        """Returns what to append after an event. withdrawn is the notice."""
         self.after = event.get("seq", self.after)
+        text: str = event.get("text", "")
         match event["type"]:
-            case "text_delta" if not self._current.startswith(text):
-                return self._extend(text, withdrawn)
+            case "text_reset":
+                self.rewind()
+            case "text_delta":
+                return self._add_delta(text, withdrawn)
             case "model_call_finished":
                 chunk = self._extend(text, withdrawn)
                 self._previous = text
-                self._current = ""
+                self._set_current("")
                 return chunk
             case "output_rejected" if self._previous:
                 return withdrawn
@@ -38,13 +46,34 @@ class Delivery:
                 return self._extend(text if has_only_final_text else "", withdrawn)
         return ""
 
+    def _set_current(self, text: str) -> None:
+        # The delivered part of the response that is in progress. It is a list, because += would copy a string for each delta.
+        self._current = [text]
+        self._length = len(text)
+        # How much of it has arrived since the response last started. If that is not all, the list has one element.
+        self._arrived = len(text)
+
+    def _add_delta(self, delta: str, withdrawn: str) -> str:
+        """The cost of a delta must not depend on the text before it, so this compares only what is repeated."""
+        if 0 < self._length == self._arrived:
+            self._current.append(delta)
+            self._length += len(delta)
+            self._arrived = self._length
+            return delta
+        current = self._current[0]
+        if current.startswith(delta, self._arrived):
+            self._arrived += len(delta)
+            return ""
+        return self._extend(current[: self._arrived] + delta, withdrawn)
+
     def _extend(self, text: str, withdrawn: str) -> str:
         notice = ""
-        if not text.startswith(self._current):
+        current = "".join(self._current)
+        if not text.startswith(current):
             notice = withdrawn
-            self._current = ""
-        starts_another = self._has_text and text and not self._current
-        chunk = notice + ("\n\n" if starts_another else "") + text[len(self._current) :]
-        self._current = text
+            current = ""
+        starts_another = self._has_text and text and not current
+        chunk = notice + ("\n\n" if starts_another else "") + text[len(current) :]
+        self._set_current(text)
         self._has_text = self._has_text or bool(text)
         return chunk

@@ -180,11 +180,12 @@ class Stream:
 
     def __init__(self, after: int) -> None:
         self.after = after
-        self._text, self._turn, self._buffer = "", 0, bytearray()
-        self._reasoned = False  # the current response has reasoning
+        self._turn = 0
+        self._buffer = bytearray()
+        self._in_progress = False  # the current response has text or reasoning
 
-    def feed(self, chunk: bytes) -> Iterator[tuple[dict[str, Any], str]]:
-        """Yields each event that a chunk completes, with the text of the current response."""
+    def feed(self, chunk: bytes) -> Iterator[dict[str, Any]]:
+        """Yields each event that a chunk completes."""
         self._buffer += chunk
         if b"\n" not in chunk:
             return
@@ -193,28 +194,39 @@ class Stream:
             if line.startswith(b"data:"):  # an event has one such line
                 yield self._apply(json.loads(line[5:]))
 
-    def _apply(self, event: dict[str, Any]) -> tuple[dict[str, Any], str]:
+    def _apply(self, event: dict[str, Any]) -> dict[str, Any]:
         self.after, self._turn = event.get("seq", self.after), event.get("turn", self._turn)
-        if event["type"] == "reasoning_delta":
-            self._reasoned = True
+        if event["type"] == "reasoning_delta" or (event["type"] == "text_delta" and event.get("text")):
+            self._in_progress = True
         elif event["type"] in ("text_reset", "model_call_finished", "run_finished"):
-            self._reasoned = False
+            self._in_progress = False
+        return event
+
+    def disconnect(self, run_id: str) -> dict[str, Any] | None:
+        """Returns a text_reset if a response was in progress, because the next connection sends it from its start."""
+        in_progress = self._in_progress
+        self._in_progress = False
+        self._buffer = bytearray()
+        return {"type": "text_reset", "run_id": run_id, "turn": self._turn} if in_progress else None
+
+
+class ResponseText:
+    """The text of the model's current response."""
+
+    def __init__(self) -> None:
+        self._text = ""
+
+    def after(self, event: Mapping[str, Any]) -> str:
+        """Returns the text after an event. The record of a response has all of it."""
         if event["type"] == "text_delta":
             self._text += event.get("text", "")
         elif event["type"] == "text_reset":
             self._text = ""
         elif event["type"] in ("model_call_finished", "run_finished"):
             self._text = ""
-            return event, event["text"]
-        return event, self._text
-
-    def disconnect(self, run_id: str) -> dict[str, Any] | None:
-        """Returns a text_reset if a response was in progress, because the next connection sends it from its start."""
-        in_progress = bool(self._text) or self._reasoned
-        self._text = ""
-        self._reasoned = False
-        self._buffer = bytearray()
-        return {"type": "text_reset", "run_id": run_id, "turn": self._turn} if in_progress else None
+            whole: str = event["text"]
+            return whole
+        return self._text
 
 
 class Reasoning:
