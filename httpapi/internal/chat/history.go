@@ -73,6 +73,7 @@ func (s Service) HistoryOf(ctx context.Context, id string, format Format, emit f
 		inline:  agentrun.MaxInline,
 		reader:  readerSearch{runs: s.Runs(), line: line},
 	}
+	ctx = runlog.WithReadAhead(ctx, line)
 	for i, run := range line {
 		if err := r.addRun(ctx, run, i); err != nil && !errors.Is(err, runlog.ErrUnknownRun) { // it may have been deleted since
 			return History{}, runstore.Failure(err)

@@ -31,6 +31,9 @@ type Internal interface {
 	// Links maps the IDs of at most limit of a conversation's newest Runs to the Run that each follows or retries. It
 	// omits the Runs that have not left the conversation's queue, and may omit any other.
 	Links(ctx context.Context, conversation string, limit int) (map[string]string, error)
+	// FollowedRuns returns the IDs of the stored Runs that the given ones follow or retry. It omits those that have not started
+	// a turn, and may omit any other.
+	FollowedRuns(ctx context.Context, runIDs []string) ([]string, error)
 	// SearchWithOwnLogins is like [journal.Searcher.Search], but omits the Runs of other users that wait only for logins.
 	SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error)
 	// SearchWaiting is like SearchWithOwnLogins for root Runs, and lists the oldest first. The filter's status must be
@@ -82,6 +85,9 @@ func (NoInternal) Leases(context.Context) ([]Lease, error) { return nil, errors.
 
 // Links returns none.
 func (NoInternal) Links(context.Context, string, int) (map[string]string, error) { return nil, nil }
+
+// FollowedRuns returns none.
+func (NoInternal) FollowedRuns(context.Context, []string) ([]string, error) { return nil, nil }
 
 // SearchWithOwnLogins fails.
 func (NoInternal) SearchWithOwnLogins(context.Context, journal.Filter, messages.Scope) ([]journal.RunInfo, error) {

@@ -40,12 +40,20 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 	// seen stops the loop then.
 	line := []string{}
 	seen := map[string]bool{}
+	lookedUp := 0
 	for id := head.RunID; id != "" && !seen[id] && len(line) < maxLine; {
 		seen[id] = true
 		if earlier, known := links[id]; known {
 			line = append(line, id)
 			id = earlier
 			continue
+		}
+		// Usually only the first Run is read. If there are more, as behind a wrapper, there may be many.
+		lookedUp++
+		if lookedUp == readAheadAfter {
+			if ctx, err = runlog.WithReadAheadOf(ctx, store, earlierRuns(head, id)); err != nil {
+				return nil, runstore.Failure(err)
+			}
 		}
 		started, err := runstore.Start(ctx, store, id)
 		if err != nil {
@@ -70,6 +78,15 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 	}
 	slices.Reverse(line)
 	return line, nil
+}
+
+// readAheadAfter is the number of Runs that [Line] reads singly.
+const readAheadAfter = 4
+
+// earlierRuns returns the filter for the root Runs of a conversation that are older than the Run id.
+func earlierRuns(head *journal.RunInfo, id string) journal.Filter {
+	query := journal.Query{Tenant: head.Scope.Tenant, Before: id, Limit: maxLine}
+	return journal.Filter{Query: query, Conversation: head.Conversation, Kind: journal.KindAgent}
 }
 
 // knownLinks returns the links between a conversation's Runs that the store can read in one query. It returns none if a

@@ -82,6 +82,18 @@ func (r *reader) document(ctx context.Context, digest string) ([]byte, error) {
 	if digest == r.definition.Digest && r.definition.Body != nil {
 		return r.definition.Body, r.charge(ctx, int64(len(r.definition.Body)))
 	}
+	if body := r.sharedDocument(digest); body != nil {
+		return body, r.charge(ctx, int64(len(body)))
+	}
+	body, err := r.queryDocument(ctx, digest)
+	if err == nil {
+		r.share(digest, body)
+	}
+	return body, err
+}
+
+// queryDocument reads a document, and charges it to the memory account.
+func (r *reader) queryDocument(ctx context.Context, digest string) ([]byte, error) {
 	found, err := documentValue(ctx, r.Store, func(row Row) (result sized, err error) {
 		var name string
 		if err := row.Scan(&name, &result.size, &result.body); err != nil {
@@ -106,8 +118,11 @@ func (r *reader) document(ctx context.Context, digest string) ([]byte, error) {
 // those larger than maxInline.
 func (r *reader) loadHistory(ctx context.Context, start []byte) error {
 	last := gjson.GetBytes(start, "last_message").Str
-	if last == "" || last == r.cached.last || r.prefetched.hasHistory(r.sealing, last, r.cached.last) {
+	if last == "" || last == r.cached.last {
 		return nil
+	}
+	if err := r.prefetchHistories(ctx); err != nil || r.prefetched.hasHistory(r.sealing, last, r.cached.last) {
+		return err
 	}
 	total, err := r.queryHistory(ctx, last, pageBytes)
 	if err == nil {
@@ -126,10 +141,7 @@ func (r *reader) loadHistory(ctx context.Context, start []byte) error {
 // The caller must charge the total to the memory account. Charging can block, and doing so here would hold a database
 // connection.
 func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (total int64, err error) {
-	// OFFSET 0 makes PostgreSQL follow each message's link with an index lookup. Otherwise it would plan a hash join
-	// for each step of the recursive query.
-	step := r.db.Dialect().Pick(`psych_journal.document_links AS links ON source = chain.digest`,
-		`LATERAL (SELECT digest FROM psych_journal.document_links WHERE source = chain.digest OFFSET 0) AS links`)
+	step := linksOfChain(r.db.Dialect())
 	name := r.sealing.DocumentName
 	roots := `$1, $3`
 	args := []any{name(last), maxInline, name(r.offer), name(r.cached.last)}
@@ -154,6 +166,14 @@ func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (to
 			FROM chain WHERE digest <> $4 AND digest NOT LIKE '%-%'`, args...) // only parts and results have a prefix
 	})
 	return total, err
+}
+
+// linksOfChain returns the right side of a join that pairs each digest of the table "chain" with the digests that its document
+// refers to, under the alias "links". OFFSET 0 makes PostgreSQL follow each link with an index lookup. Otherwise it would
+// plan a hash join for each step of a recursive query.
+func linksOfChain(d Dialect) string {
+	return d.Pick(`psych_journal.document_links AS links ON source = chain.digest`,
+		`LATERAL (SELECT digest FROM psych_journal.document_links WHERE source = chain.digest OFFSET 0) AS links`)
 }
 
 // keep stores the full text of a tool result as a document of the Run. Older formats stored even long results inside

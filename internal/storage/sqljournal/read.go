@@ -1,6 +1,7 @@
 package sqljournal
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -60,7 +62,7 @@ func (s *Store) read(ctx context.Context, runID string, after int64, detail jour
 		return nil, false, ctx.Err()
 	}
 	for attempt := 1; ; attempt++ {
-		r := &reader{Store: s, runID: runID, account: membudget.From(ctx), maxBytes: maxBytes}
+		r := &reader{Store: s, runID: runID, account: membudget.From(ctx), maxBytes: maxBytes, ahead: aheadFor(ctx, runID, attempt)}
 		records, more, err := r.page(ctx, after, detail, maxRecords)
 		// A record whose document is missing looks corrupt, but the Run may just have been deleted between the query
 		// for its records and those for its documents. So read once more before reporting corruption.
@@ -88,6 +90,8 @@ type reader struct {
 	history map[string][]byte
 	// prefetched holds the documents that were read together with the records, for a follow-up.
 	prefetched prefetched
+	// ahead lists the Runs that the caller reads together with this one. It is usually nil.
+	ahead *runlog.ReadAhead
 	// cached holds the messages of the Run's conversation that this process already has in memory, and need not read.
 	cached cachedPrefix
 	// beforeLarge is the memory account's usage just before the latest charge, so that the charge for a large
@@ -158,6 +162,13 @@ const (
 var errPageFull = errors.New("the page is full")
 
 func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, more bool, err error) {
+	stored, err := r.rowsAhead(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	if len(stored) > 0 {
+		return r.pageOf(stored, after, limit)
+	}
 	query := selectRecords
 	if after <= 0 {
 		query = selectFirstRecords
@@ -170,10 +181,9 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 				return errPageFull
 			}
 			row, err := r.scanRow(result, after <= 0)
-			if err == nil && row.size <= maxInline {
-				row.Body, err = r.sealing.OpenRecord(r.runID, row.Seq, row.Body)
+			if err == nil {
+				err = r.open(&row)
 			}
-			row.size = max(row.size, int64(len(row.Body)))
 			rows = append(rows, row)
 			total += int64(len(row.Body))
 			return err
@@ -186,6 +196,35 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 		return err
 	})
 	return rows, more || len(rows) == limit, err
+}
+
+// pageOf is like [reader.rows] for a Run whose records have been read ahead.
+func (r *reader) pageOf(stored []row, after int64, limit int) (rows []row, more bool, err error) {
+	var total int64
+	for _, row := range stored {
+		if row.Seq <= after {
+			continue
+		}
+		if total >= r.maxBytes || len(rows) == limit {
+			return rows, true, nil
+		}
+		row.Body = bytes.Clone(row.Body) // the decoded record may keep it
+		if err := r.open(&row); err != nil {
+			return nil, false, err
+		}
+		rows = append(rows, row)
+		total += int64(len(row.Body))
+	}
+	return rows, false, nil
+}
+
+// open decrypts and expands the body of a row, if it has one.
+func (r *reader) open(row *row) (err error) {
+	if row.size <= maxInline {
+		row.Body, err = r.sealing.OpenRecord(r.runID, row.Seq, row.Body)
+	}
+	row.size = max(row.size, int64(len(row.Body)))
+	return err
 }
 
 func (r *reader) scanRow(result Row, withDefinition bool) (row row, err error) {

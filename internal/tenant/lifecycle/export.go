@@ -37,6 +37,8 @@ type Writer struct {
 	err     error
 	// definitions holds the digests of the tool definitions that were written.
 	definitions map[string]bool
+	// sources is the result of [Manager.storedSources] for the current page of Runs.
+	sources map[string]bool
 }
 
 // NewWriter writes the first line of an export. All lines have JSON escapes for control and invisible characters.
@@ -191,6 +193,10 @@ func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Write
 	for {
 		filter.Limit = exportPage + len(written)
 		page, err := m.Features.Searcher.Search(ctx, filter)
+		if err == nil {
+			w.sources, err = m.storedSources(ctx, page)
+		}
+		reading := runlog.WithReadAhead(ctx, runlog.IDs(page))
 		for _, run := range page {
 			if until := run.StartedAt.Add(time.Nanosecond); !until.Equal(filter.Until) {
 				filter.Until = until
@@ -198,13 +204,29 @@ func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Write
 			}
 			if err == nil && !written[run.RunID] {
 				written[run.RunID] = true
-				err = m.exportRun(ctx, run, w)
+				err = m.exportRun(reading, run, w)
 			}
 		}
 		if err != nil || len(page) < filter.Limit {
 			return err
 		}
 	}
+}
+
+// storedSources returns a set of Runs for which [Manager.sourceDeleted] is false. It has most of those that the Runs of a page
+// follow, which saves a query for each.
+func (m *Manager) storedSources(ctx context.Context, page []journal.RunInfo) (map[string]bool, error) {
+	followed, err := m.Features.Internal.FollowedRuns(ctx, runlog.IDs(page))
+	sources := map[string]bool{}
+	for _, id := range followed {
+		sources[id] = true
+	}
+	for _, run := range page { // a custom store returns none
+		if run.Status == journal.Status(journal.StateCompleted) {
+			sources[run.RunID] = true
+		}
+	}
+	return sources, err
 }
 
 // exportRun writes one Run. It keeps only one page of records, one message or one binary part in memory at a
@@ -340,6 +362,9 @@ func (m *Manager) unlessDeleted(ctx context.Context, id string, err error, w *Wr
 // sourceDeleted reports whether the Run that gave its history to the follow-ups of a Run is missing from the store. That
 // is the Run itself, unless it was withdrawn from a queue. A store error is recorded in w.
 func (m *Manager) sourceDeleted(ctx context.Context, id string, w *Writer) bool {
+	if w.sources[id] {
+		return false
+	}
 	found, err := m.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	w.err = cmp.Or(w.err, err)
 	if len(found) == 0 || found[0].Status == journal.Status(journal.StateCompleted) {

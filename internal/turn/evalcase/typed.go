@@ -1,11 +1,13 @@
 package evalcase
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -54,6 +56,13 @@ func (r *recorder) markTyped(ctx context.Context, log *journal.State) error {
 	r.Typed, r.Untrusted = typedPart(log.Started.Input, log.Started.TypedFrom, trust.Relayed(log.Started))
 	if len(r.History) == 0 {
 		return nil
+	}
+	// The view reads every earlier Run of the conversation, and their sub-agents.
+	const maxReadAhead = 2000
+	earlier := journal.Query{Tenant: log.Started.Scope.Tenant, Before: log.RunID, Limit: maxReadAhead}
+	ctx, err := runlog.WithReadAheadOf(ctx, r.definitions.Store, journal.Filter{Query: earlier, Conversation: cmp.Or(log.Started.Conversation, log.RunID)})
+	if err != nil {
+		return err
 	}
 	at := trust.PositionOf(log, "")
 	at.Turn = 1
