@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/relabel"
 	"github.com/psych-systems/psych-go/journal"
@@ -66,8 +67,21 @@ type delegatedLog struct {
 }
 
 func (l delegatedLog) WriteResources(ctx context.Context, record journal.AuditRecord, resources ...journal.Resource) error {
+	return l.AdminStore.WriteResources(ctx, l.withDelegate(record), resources...)
+}
+
+// WriteAudit implements [storeext.AuditBatcher].
+func (l delegatedLog) WriteAudit(ctx context.Context, records []journal.AuditRecord) (int, error) {
+	named := make([]journal.AuditRecord, len(records))
+	for i, record := range records {
+		named[i] = l.withDelegate(record)
+	}
+	return storeext.WriteAudit(ctx, l.AdminStore, named)
+}
+
+func (l delegatedLog) withDelegate(record journal.AuditRecord) journal.AuditRecord {
 	record.Detail = strings.TrimSpace(record.Detail + " via " + l.delegate)
-	return l.AdminStore.WriteResources(ctx, record, resources...)
+	return record
 }
 
 // recordUnlessErased is like [Client.Record], but fails if the record's tenant has been erased. It is for

@@ -55,16 +55,7 @@ type location struct {
 // eachSystem runs a test for SQLite and PostgreSQL. Each call of create returns a new database.
 func eachSystem(t *testing.T, test func(t *testing.T, create func(*testing.T) *location)) {
 	t.Parallel()
-	closing := func(l *location) *location {
-		l.t.Cleanup(func() { l.Close() })
-		return l
-	}
-	t.Run("sqlite", func(t *testing.T) {
-		test(t, func(t *testing.T) *location {
-			file := filepath.Join(t.TempDir(), "psych.db")
-			return closing(&location{t: t, database: &database{DB: must(sql.Open("sqlite", file+"?_pragma=busy_timeout(10000)")), file: file}})
-		})
-	})
+	t.Run("sqlite", func(t *testing.T) { test(t, sqliteLocation) })
 	t.Run("postgres", func(t *testing.T) {
 		server := postgrestest.Start(t)
 		test(t, func(t *testing.T) *location {
@@ -72,6 +63,16 @@ func eachSystem(t *testing.T, test func(t *testing.T, create func(*testing.T) *l
 			return closing(&location{t: t, database: openPostgres(url), url: url})
 		})
 	})
+}
+
+func closing(l *location) *location {
+	l.t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func sqliteLocation(t *testing.T) *location {
+	file := filepath.Join(t.TempDir(), "psych.db")
+	return closing(&location{t: t, database: &database{DB: must(sql.Open("sqlite", file+"?_pragma=busy_timeout(10000)")), file: file}})
 }
 
 func eachLocation(t *testing.T, test func(*testing.T, *location)) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -182,6 +184,13 @@ func TestQueries_UseIndexes(t *testing.T) {
 		must(s.Conversations(ctx, journal.Filter{Query: journal.Query{Limit: 1000}}))
 		expectPlan("a full page of conversations", "follow_ups_by_conversation")
 		must(sqljournal.Read(ctx, s, "run", 0))
+		some := []string{"r1", "run", "r3"}
+		must(sqljournal.Read(runlog.WithReadAhead(ctx, some), s, "run", 0))
+		internal := storeext.InternalOf(&countingStore{features: s})
+		check(write(t, db.a, "next", 0, epoch, journal.RunStarted{Scope: ops, Version: "v", Conversation: "next0", Follows: "r1"}, completed))
+		must(internal.FollowedRuns(ctx, append(some, "next")))
+		expect(t, "deleted together", must(internal.(storeext.Batcher).DeleteTrees(ctx, []string{"next", "r3"})), 2)
+		expectPlan("reading ahead, and deletion in batches", "")
 		must(s.RunTenants(ctx, "", 10))
 		expect(t, "deleted", must(s.DeleteRuns(ctx, journal.Deletion{Tenant: "acme", FinishedBefore: minute(1)})), 1)
 		expectPlan("reading and deletion", "run_documents_by_digest")

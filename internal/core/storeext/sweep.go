@@ -6,10 +6,11 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Deleter is a [journal.Deleter] that can also delete in steps.
+// Deleter is a [journal.Deleter] that can also delete in steps and in batches.
 type Deleter interface {
 	journal.Deleter
 	Sweeper
+	TreeDeleter
 }
 
 // Sweeper deletes many Runs without searching the Runs that must stay again for each batch.
@@ -40,12 +41,17 @@ func resolveDeleter(store journal.Store) (Deleter, bool) {
 			sweeper = own
 		}
 	}
-	return sweepingDeleter{deleter, sweeper}, found
+	var trees TreeDeleter = singleDeleter{deleter}
+	if own := BatcherOf(deleter); own != nil {
+		trees = own
+	}
+	return sweepingDeleter{deleter, sweeper, trees}, found
 }
 
 type sweepingDeleter struct {
 	journal.Deleter
 	Sweeper
+	TreeDeleter
 }
 
 // restartingSweeper is the Sweeper of a store that cannot search from a position.

@@ -2,6 +2,7 @@ package runstore
 
 import (
 	"context"
+	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
@@ -25,6 +26,14 @@ type droppingDeleter struct {
 func (d droppingDeleter) DeleteRun(ctx context.Context, runID string) (bool, error) {
 	defer d.cache.DeleteFunc("", func(_ membudget.Scope, history historycache.History) bool { return history.RunID == runID })
 	return d.Deleter.DeleteRun(ctx, runID)
+}
+
+// DeleteTrees implements [storeext.TreeDeleter].
+func (d droppingDeleter) DeleteTrees(ctx context.Context, runIDs []string) (int, error) {
+	defer d.cache.DeleteFunc("", func(_ membudget.Scope, history historycache.History) bool {
+		return slices.Contains(runIDs, history.RunID)
+	})
+	return d.Deleter.DeleteTrees(ctx, runIDs)
 }
 
 // DeleteRuns implements [journal.Deleter].

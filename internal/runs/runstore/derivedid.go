@@ -21,6 +21,9 @@ import (
 // derivedIDLength is the length of every derived ID. A random ID is shorter.
 const derivedIDLength = len("run_") + 32
 
+// markerValue is the value of a deletion's marker. Only the note's existence matters.
+const markerValue = "1"
+
 // Successor returns the ID of the Run that follows the Run id in its conversation, and whether a Run with that ID
 // exists yet. It applies [runlog.NextID] repeatedly until the result is not the ID of a deleted Run.
 func Successor(ctx context.Context, store journal.Store, tenant, id string) (next string, exists bool, err error) {
@@ -92,5 +95,19 @@ func markDeleted(ctx context.Context, store journal.Store, tenant, id string) er
 	if notes == nil || len(id) != derivedIDLength {
 		return nil
 	}
-	return notes.PutNote(ctx, messages.Scope{Tenant: tenant}, inventory.DeletedRun.Name(id), []byte("1"), inventory.DeletedRun.Lifetime)
+	return notes.PutNote(ctx, messages.Scope{Tenant: tenant}, inventory.DeletedRun.Name(id), []byte(markerValue), inventory.DeletedRun.Lifetime)
+}
+
+// markAllDeleted is like [markDeleted] for several Runs, with one commit.
+func markAllDeleted(ctx context.Context, notes storeext.Batcher, tenant string, ids []string) error {
+	var names []string
+	for _, id := range ids {
+		if len(id) == derivedIDLength {
+			names = append(names, inventory.DeletedRun.Name(id))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return notes.PutNotes(ctx, messages.Scope{Tenant: tenant}, names, []byte(markerValue), inventory.DeletedRun.Lifetime)
 }

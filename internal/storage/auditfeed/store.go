@@ -76,6 +76,15 @@ func (s *adminStore) WriteResources(ctx context.Context, record journal.AuditRec
 	return nil
 }
 
+// WriteAudit implements [storeext.AuditBatcher].
+func (s *adminStore) WriteAudit(ctx context.Context, records []journal.AuditRecord) (int, error) {
+	written, err := storeext.WriteAudit(ctx, s.AdminStore, records)
+	for _, record := range records[:written] {
+		s.feed.AddAuditRecord(record)
+	}
+	return written, err
+}
+
 // AdminHead forwards an optional method of the built-in stores, by which a process notices that a failover has lost a write.
 // Any other store has only its revision.
 func (s *adminStore) AdminHead(ctx context.Context, knownWrite string) (revision int64, write string, hasKnown bool, err error) {

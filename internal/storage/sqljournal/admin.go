@@ -84,13 +84,24 @@ func (s *Store) WriteResources(ctx context.Context, audit journal.AuditRecord, r
 // a commit is lost, its transaction runs again with the same writeID. isNew is then false, and the caller must not apply
 // its change a second time.
 func (s *Store) writeAudit(ctx context.Context, tx Tx, writeID string, audit journal.AuditRecord) (head int64, isNew bool, err error) {
-	if err := tx.Query(ctx, Into(&head), selectAdminRevision+s.db.Dialect().Pick("", " FOR UPDATE")); err != nil {
+	if err := tx.Query(ctx, Into(&head), s.lockAdminRevision()); err != nil {
 		return 0, false, err
 	}
-	inserted, err := tx.Exec(ctx, `INSERT INTO psych_journal.audit (write_id, `+auditColumns+`)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (write_id) DO NOTHING`,
-		writeID, audit.At.UnixMicro(), audit.Actor.Tenant, audit.Actor.Principal, audit.Action, audit.Tenant, audit.Target, audit.Detail)
+	insert := insertAudit(writeID, audit)
+	inserted, err := tx.Exec(ctx, insert.SQL, insert.Args...)
 	return head, inserted > 0, err
+}
+
+// lockAdminRevision returns the query for the revision, whose lock makes audit records commit in the order of their IDs.
+func (s *Store) lockAdminRevision() string {
+	return selectAdminRevision + s.db.Dialect().Pick("", " FOR UPDATE")
+}
+
+func insertAudit(writeID string, audit journal.AuditRecord) Statement {
+	return Statement{
+		`INSERT INTO psych_journal.audit (write_id, ` + auditColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (write_id) DO NOTHING`,
+		[]any{writeID, audit.At.UnixMicro(), audit.Actor.Tenant, audit.Actor.Principal, audit.Action, audit.Tenant, audit.Target, audit.Detail},
+	}
 }
 
 func writeResource(ctx context.Context, tx Tx, r journal.Resource) error {

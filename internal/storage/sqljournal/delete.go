@@ -38,15 +38,9 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err er
 		if len(tree) == 0 {
 			return err
 		}
-		ids := make([]int64, len(tree))
-		for i, member := range tree {
-			switch {
-			case !member.status.Ended():
-				return journal.ErrUnfinished
-			case member.format > journalformat.Current:
-				return &journal.NewerFormat{RunID: runID, Format: member.format, Supported: journalformat.Current}
-			}
-			ids[i] = member.id
+		ids, err := deletableRows(runID, tree)
+		if err != nil {
+			return err
 		}
 		found = true
 		queued, err = s.removeRuns(ctx, tx, ids)
@@ -55,10 +49,30 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err er
 	if err != nil {
 		return false, err
 	}
-	if err := s.collectQueued(ctx, queued); err != nil {
-		return found, err
+	return found, s.finishDeletion(ctx, queued)
+}
+
+// deletableRows returns the row IDs of a Run's tree, or the reason why it must be kept.
+func deletableRows(runID string, tree []treeMember) ([]int64, error) {
+	ids := make([]int64, len(tree))
+	for i, member := range tree {
+		switch {
+		case !member.status.Ended():
+			return nil, journal.ErrUnfinished
+		case member.format > journalformat.Current:
+			return nil, &journal.NewerFormat{RunID: runID, Format: member.format, Supported: journalformat.Current}
+		}
+		ids[i] = member.id
 	}
-	return found, s.truncateLog(ctx)
+	return ids, nil
+}
+
+// finishDeletion removes what remains of deleted Runs after the commit. queued is the result of [Store.removeRuns].
+func (s *Store) finishDeletion(ctx context.Context, queued []string) error {
+	if err := s.collectQueued(ctx, queued); err != nil {
+		return err
+	}
+	return s.truncateLog(ctx)
 }
 
 // DeleteRuns implements [journal.Deleter].

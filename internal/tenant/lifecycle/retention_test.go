@@ -126,7 +126,7 @@ func TestSweep_LogsAndCountsFailure(t *testing.T) {
 
 // keptRuns has three agent Runs that must stay, and passes one of them in each step.
 type keptRuns struct {
-	journal.Deleter
+	storeext.Deleter
 	onStep func(after int64)
 }
 
