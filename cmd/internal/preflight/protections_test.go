@@ -466,10 +466,12 @@ func TestProtections_HoldOrSayThatTheyDoNot(t *testing.T) {
 func TestCheck_ComparesTheSettingsWithThePins(t *testing.T) {
 	const bind = "bind: [{tools: ['shop__*'], arguments: {customer_id: tenant.account}}]\n"
 	for config, want := range map[string]string{
-		"rules: [{name: r, tools: [shop__settle], then: deny}]":                                                     `the rule r: "shop__settle" matches no tool of the server shop`,
-		"tenants: {acme: {rules: [{name: r, tools: [shop__refnud], then: deny}]}, globex: {}}":                      "nearly names shop__refund",
-		bind + "tenants: {acme: {values: {account: A-1}, allow: {shop: [refund, pay]}}, globex: {allow: {}}}":       "shop__pay is withheld",
-		bind + "tenants: {acme: {values: {account: A-1}, allow: {shop: [refund]}}, '*': {allow: {shop: [refund]}}}": "",
+		"rules: [{name: r, tools: [shop__settle], then: deny}]":                                                                             `the rule r: "shop__settle" matches no tool of the server shop`,
+		"tenants: {acme: {rules: [{name: r, tools: [shop__refnud], then: deny}]}, globex: {}}":                                              "nearly names shop__refund",
+		"tenants: {acme: {}, globex: {rules: [{name: r, tools: [shop__refnud], then: deny}]}, initech: {}}":                                 "nearly names shop__refund",
+		bind + "tenants: {acme: {values: {account: A-1}, allow: {shop: [refund]}}, globex: {values: {account: G-1}, allow: {shop: [pay]}}}": "shop__pay is withheld",
+		bind + "tenants: {acme: {values: {account: A-1}, allow: {shop: [refund, pay]}}, globex: {allow: {}}}":                               "shop__pay is withheld",
+		bind + "tenants: {acme: {values: {account: A-1}, allow: {shop: [refund]}}, '*': {allow: {shop: [refund]}}}":                         "",
 	} {
 		harness.Virtual(t, func(t testing.TB) {
 			warnings := try(t, protection{config: "pins: pins.yaml\n" + config}, "", cell{}).checkWarnings

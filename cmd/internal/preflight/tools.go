@@ -2,13 +2,17 @@ package preflight
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
+	"strings"
+	"sync"
 
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -36,8 +40,8 @@ func (c *checker) compareWithServers(ctx context.Context, d *deployment.Deployme
 	for _, file := range c.files {
 		for _, member := range members(file.path+": ", file.version, 0) {
 			warnings, err := runtime.Engine.AgentWarnings(ctx, scope, file.version, member.Spec)
-			for _, warning := range warnings {
-				c.warn("%s%s", member.prefix, warning)
+			for _, text := range warnings {
+				c.warn("%s%s", member.prefix, text)
 			}
 			if err != nil {
 				c.warn("%sthe settings were not compared with the tools: %v", member.prefix, err)
@@ -74,15 +78,11 @@ func (c *checker) compareWithPins(d *deployment.Deployment, pinned *pins.Set, fo
 		for _, member := range members(file.path+": ", file.version, 0) {
 			servers := pinnedServers(member.MCPServers, pinned)
 			reported := map[string]bool{}
-			for _, tenant := range tenants {
-				if policies.CheckSpec(tenant, file.version.Name()) != nil {
-					continue
-				}
+			for _, group := range groupTenants(policies, process, tenants, file.version.Name(), servers) {
 				for i := range servers {
-					servers[i].Tenant = policies.Tools(tenant, servers[i].Alias)
+					servers[i].Tenant = policies.Tools(group.tenant, servers[i].Alias)
 				}
-				settings := offer.Settings{Rules: withAllValues(policies.Gate(process, tenant)), IsHostTool: isHostTool}
-				for _, finding := range findingsOf(member.Spec, servers, settings) {
+				for _, finding := range findingsOf(member.Spec, servers, group.rules, isHostTool) {
 					if finding.Server != "" && !reported[finding.Text] {
 						reported[finding.Text] = true
 						c.warn("%saccording to the pins, %s", member.prefix, finding.Text)
@@ -93,13 +93,63 @@ func (c *checker) compareWithPins(d *deployment.Deployment, pinned *pins.Set, fo
 	}
 }
 
-// findingsOf returns nothing if the names of the tools conflict, which a Run and "runtime tools" report as an error.
-func findingsOf(agent spec.Spec, servers []offer.Server, settings offer.Settings) []offer.Finding {
+// tenantGroup describes the tenants that are offered the same tools of a Spec.
+type tenantGroup struct {
+	// tenant is the first of them. rules holds its rules, followed by those of the others that have rules of their own.
+	tenant string
+	rules  []gate.Rules
+}
+
+// groupTenants groups the tenants that may use a Spec. Resolving its tools takes milliseconds, and most tenants of a large
+// deployment have the same few settings.
+func groupTenants(policies *policy.Policy, process *gate.Settings, tenants []string, specName string, servers []offer.Server) (groups []*tenantGroup) {
+	type key struct {
+		grants string
+		bind   *gate.BindList
+	}
+	byKey := map[key]*tenantGroup{}
+	for _, tenant := range tenants {
+		if policies.CheckSpec(tenant, specName) != nil {
+			continue
+		}
+		var grants strings.Builder
+		for _, server := range servers {
+			grant := policies.Tools(tenant, server.Alias)
+			fmt.Fprintf(&grants, "%t %q\n", grant.IsAll(), grant.Patterns())
+		}
+		rules := policies.Gate(process, tenant)
+		own := key{grants.String(), rules.TenantBind}
+		group := byKey[own]
+		if group == nil {
+			group = &tenantGroup{tenant: tenant}
+			byKey[own] = group
+			groups = append(groups, group)
+		}
+		if len(group.rules) == 0 || rules.Tenant != nil {
+			group.rules = append(group.rules, rules)
+		}
+	}
+	return groups
+}
+
+// findingsOf returns the findings for each of a [tenantGroup]'s rules. It returns nothing if the names of the tools conflict,
+// which a Run and "runtime tools" report as an error.
+func findingsOf(agent spec.Spec, servers []offer.Server, rules []gate.Rules, isHostTool func(name string) bool) []offer.Finding {
+	settings := offer.Settings{Rules: withAllValues(rules[0]), IsHostTool: isHostTool}
 	resolved, err := offer.ResolveBound(nil, servers, offer.AgentTools(agent), 0, settings.Rules.Bindings())
 	if err != nil {
 		return nil
 	}
-	return resolved.Findings(settings)
+	findings := resolved.Findings(settings)
+	known := resolved.KnownTools(isHostTool, false)
+	known.List = sync.OnceValue(known.List)
+	for _, other := range rules[1:] { // only the findings about rules can differ
+		for _, mismatch := range other.Unmatched(known) {
+			unmatched := warning.RuleUnmatched.New(mismatch.Text, "%s", mismatch.Text)
+			findings = append(findings, offer.Finding{Warning: unmatched, Server: mismatch.Server})
+		}
+	}
+	return findings
 }
 
 // pinnedServers returns a Spec's servers with their pinned tools. One that has no pins appears unreachable.
