@@ -144,32 +144,37 @@ func TestOnDemand_StatementsOnPostgres(t *testing.T) {
 	for _, alias := range aliases[:3] {
 		a.logIn(alias)
 	}
-	// Background work and cold caches add requests to some messages, and a few messages lack a read. So the median counts.
-	cost := func(version spec.Version) (trips, statements int) {
-		const samples = 41
-		var tripCounts, statementCounts []int
-		for range samples {
+	// How many commits a message takes, and how often it repeats a periodic check, depends on the machine's speed. So the
+	// test counts exactly only the kinds of read that it has not seen without on_demand. Cold caches and background work
+	// can only add statements, so the cheapest of several messages counts.
+	var usual []string
+	cost := func(version spec.Version) (newReads, statements int) {
+		var readCounts, statementCounts []int
+		for range 8 {
 			from := time.Now()
 			harness.RunAgent(t, a.runtime, version)
-			var counted []string
-			requests := 0
-			for _, trip := range relay.Trips(from, time.Now()) {
-				if text := strings.Join(trip.Statements, "; "); ofMessage.MatchString(text) || strings.Contains(text, "psych_tokens") {
-					requests++
-					counted = append(counted, trip.Statements...)
-				}
-			}
-			tripCounts = append(tripCounts, requests)
-			statementCounts = append(statementCounts, len(counted))
+			sent := statementsOfMessages(relay.Trips(from, time.Now()))
+			statementCounts = append(statementCounts, len(sent))
+			reads := slices.DeleteFunc(sent, func(text string) bool { return !strings.HasPrefix(text, "SELECT") || slices.Contains(usual, text) })
+			readCounts = append(readCounts, len(reads))
 		}
-		slices.Sort(tripCounts)
-		slices.Sort(statementCounts)
-		return tripCounts[samples/2], statementCounts[samples/2]
+		return slices.Min(readCounts), slices.Min(statementCounts)
 	}
-	baseTrips, baseStatements := cost(a.onlyThree())
-	trips, statements := cost(a.version)
-	t.Logf("%d round trips and %d statements, against %d and %d", trips, statements, baseTrips, baseStatements)
-	if trips > baseTrips+1 || statements > baseStatements+10 {
-		t.Error("want at most one more round trip, and ten more statements")
+	_, baseStatements := cost(a.onlyThree())
+	usual = statementsOfMessages(relay.Trips(time.Time{}, time.Now()))
+	newReads, statements := cost(a.version)
+	equal(t, "the further reads of a message with on_demand", newReads, 1)
+	if statements > baseStatements+10 {
+		t.Errorf("a message took %d statements, want at most ten more than the %d without on_demand", statements, baseStatements)
 	}
+}
+
+// statementsOfMessages returns the statements on the journal and the token store, without the frequent background polls.
+func statementsOfMessages(trips []nettest.Trip) (statements []string) {
+	for _, trip := range trips {
+		if text := strings.Join(trip.Statements, "; "); ofMessage.MatchString(text) || strings.Contains(text, "psych_tokens") {
+			statements = append(statements, trip.Statements...)
+		}
+	}
+	return statements
 }
