@@ -52,7 +52,7 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// checkOutline compares the decoder of outlines with encoding/json, for a record that an outline does not shorten.
+// checkOutline compares the outline of a record with its abridged form, if an outline does not shorten that type.
 func checkOutline(t *testing.T, record journal.Record) {
 	switch record.Entry.(type) {
 	case journal.RunStarted, journal.HistoryJoined, journal.TurnStarted, journal.ToolCallFinished:

@@ -10,6 +10,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
+// exactDigits is the length up to which a float64 holds every integer exactly.
+const exactDigits = 15
+
 // JSON is an encoded JSON object; "" means none. A file gives it as an ordinary mapping.
 type JSON string
 

@@ -12,12 +12,28 @@ var ambiguityCases = map[string]string{
 	`{"a":"\ud83d\ude00","b":"\\ud83d"}`:                      "",
 	`{"amount":9999,"amount":5}`:                              "occurs twice",
 	`{"o":[{"a":1,"\u0061":2}]}`:                              "occurs twice",
+	`{"a/~b":1,"a/~b":2}`:                                     `"a/~b" occurs twice`,
+	`[{"":1,"":2}]`:                                           `"" occurs twice`,
+	`{"a":[1,]}`:                                              "not valid JSON",
+	`{"a":`:                                                   "not valid JSON",
 	`{"other":1e999}`:                                         "too large",
 	`{"a":[-1E+309]}`:                                         "too large",
 	`{"a":"\ud83d"}`:                                          "surrogate",
 	`{"\ude00\ud83d":1}`:                                      "surrogate",
 	`{"a":"\\\ud83d\u0041"}`:                                  "surrogate",
 	"{\"a\":\"\xff\"}":                                        "UTF-8",
+}
+
+// The decoder reads the caller's bytes without a copy, and those bytes are then stored and sent.
+func TestCheckUnambiguous_LeavesTheTextUnchanged(t *testing.T) {
+	for want := range ambiguityCases {
+		text := []byte(want)
+		_ = CheckUnambiguous(text)
+		DuplicateName(text)
+		if string(text) != want {
+			t.Errorf("%s became %s", want, text)
+		}
+	}
 }
 
 func TestCheckUnambiguous(t *testing.T) {
