@@ -120,3 +120,15 @@ func checkLeases(ctx context.Context, tx *sql.Tx) error {
 	}
 	return processes.CheckLeases(leases)
 }
+
+// dropNeedlessTriggers drops the triggers of [sqljournal.HasNeedlessTriggers]. They only cost time, so it ignores a failure,
+// such as a full disk, and the next process that opens the journal tries again.
+func dropNeedlessTriggers(ctx context.Context, file *sqlitefile.File, features *features) {
+	if !sqljournal.HasNeedlessTriggers(ctx, features) {
+		return
+	}
+	_ = file.WriteBulk(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `DROP TRIGGER IF EXISTS track_record; DROP TRIGGER IF EXISTS track_details`)
+		return err
+	})
+}

@@ -33,7 +33,7 @@ const (
 	setStatus   = updateRun + `, status = ?, reason = '', expires_at = 0, suspended_until = 0, waits_for = '', retry_at = 0, changed_at = ? WHERE id = ?1`
 
 	// largeBody is the body size at which a record gets its own INSERT statement. SQLite copies the rows of a
-	// multi-row insert to a temporary table if the target has a trigger.
+	// multi-row insert to a temporary table if the target has a trigger, as it does in an encrypted journal.
 	largeBody = 2 << 10
 )
 

@@ -177,12 +177,12 @@ func versions(t *testing.T, s store) {
 	must(s.DeleteRun(t.Context(), "twin"))
 }
 
-// A process of schema 4 writes tracked = 1, empties unindexed_runs, and deletes Runs without knowing the newer tables.
+// A process of schema 4 writes no endings or labels of tools, so the migration queues its Runs for the backfill. It
+// deletes Runs without knowing the newer tables.
 func schema4Writer(t *testing.T, db *database) {
 	v1, v2 := writeVersions(t, db.a)
 	expect(t, "the backlog of a current writer", db.number(`SELECT count(*) FROM undetailed_runs`), 0)
-	must(db.Exec(`CREATE TABLE copied AS SELECT run, seq, at, type, body FROM records; DELETE FROM records; DELETE FROM run_endings;
-		DELETE FROM run_labels WHERE label <> 'draft'; INSERT INTO records SELECT *, 1 FROM copied; DROP TABLE copied; DELETE FROM unindexed_runs`))
+	must(db.Exec(`DELETE FROM run_endings; DELETE FROM run_labels WHERE label <> 'draft'; INSERT INTO undetailed_runs SELECT id FROM runs`))
 	rate(t, db.a, "old", ann, -1)
 	must(db.b.Search(t.Context(), journal.Filter{Conversation: "old"}))
 	expect(t, "the backlog after a search by conversation, which must not wait for it", db.number(`SELECT count(*) FROM undetailed_runs`), 5)

@@ -10,8 +10,8 @@ import (
 )
 
 // Tracked is the value that this version writes to the column records.tracked. It shows that the writer has also stored
-// the search data that schema 5 derives from a record. For a record with a lower value or none, a trigger queues the
-// Run for the backfill.
+// the search data that schema 5 derives from a record. A journal may still have the triggers of [HasNeedlessTriggers],
+// which queue the Run for the backfill if a record has a lower value or none.
 const Tracked = `2`
 
 // StartColumns lists the columns of the table runs that are derived from a Run's first record.

@@ -61,7 +61,7 @@ func TestCopy(t *testing.T) {
 // testEverything fails if a new table, column or sequence is not copied, because it reads them from the databases.
 func testEverything(f *fixture) {
 	t := f.t
-	// A record of release 0.1.0 would fire the target's triggers, and its predecessor is missing.
+	// This record is as release 0.1.0 wrote it, and its predecessor is missing.
 	f.exec(f.journal, `UPDATE records SET tracked = NULL, type = 'run_finished', body = x'' WHERE run = 2`)
 	f.exec(f.journal, `UPDATE admin_resources SET data = iif(rowid = 1, NULL, x'')`)
 	f.exec(f.journal, `UPDATE notes SET value = 'text' || char(0), name = CAST(name AS BLOB), expires_at = 9223372036854775807`)

@@ -70,11 +70,6 @@ func (d *fileDestination) fill(ctx context.Context, c *copier, statements []sqlj
 	}
 	c.startPhase("copying", 0)
 	return d.write(ctx, func(tx *sql.Tx) error {
-		// The triggers would treat the records of an older release as new writes, and add rows that the source lacks.
-		triggers, err := dropTriggers(ctx, tx)
-		if err != nil {
-			return err
-		}
 		for _, t := range c.from.tables {
 			if err := insertIntoFile(ctx, tx, c, t); err != nil {
 				return err
@@ -84,7 +79,7 @@ func (d *fileDestination) fill(ctx context.Context, c *copier, statements []sqlj
 		if err != nil {
 			return err
 		}
-		return execAll(ctx, tx, counters, triggers, statements)
+		return execAll(ctx, tx, counters, statements)
 	})
 }
 
@@ -128,18 +123,6 @@ func (d *fileDestination) write(ctx context.Context, change func(*sql.Tx) error)
 		return err
 	}
 	return tx.Commit()
-}
-
-// dropTriggers returns the statements that create the triggers again.
-func dropTriggers(ctx context.Context, tx *sql.Tx) ([]sqljournal.Statement, error) {
-	var drop, create string
-	const list = `SELECT coalesce(group_concat('DROP TRIGGER ' || name, ';'), ''), coalesce(group_concat(sql, ';' ORDER BY rowid), '')
-		FROM sqlite_schema WHERE type = 'trigger'`
-	if err := tx.QueryRowContext(ctx, list).Scan(&drop, &create); err != nil {
-		return nil, err
-	}
-	_, err := tx.ExecContext(ctx, drop)
-	return []sqljournal.Statement{{SQL: create}}, err
 }
 
 func insertIntoFile(ctx context.Context, tx *sql.Tx, c *copier, t *table) error {

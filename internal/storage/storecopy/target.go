@@ -247,8 +247,8 @@ func checkUnused(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-// prepare creates the target's tables, removes the rows of earlier attempts, and disables the triggers. Those would
-// treat the records of an older release as new writes, and add rows that the source lacks.
+// prepare creates the target's tables, removes the rows of earlier attempts, and disables the triggers. A target
+// that an older release has prepared may have some that treat old records as new writes, and add rows that the source lacks.
 func (c *copier) prepare(ctx context.Context) error {
 	// An open journal indexes its Runs in the background, so it must not find any.
 	if err := c.to.write(ctx, func(tx pgx.Tx) error { return truncateTables(ctx, tx) }); err != nil {
