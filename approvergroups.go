@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/deepcopy"
+	"github.com/psych-systems/psych-go/internal/base/userid"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -24,7 +25,7 @@ func (a Approver) OnlyFor(groups ...string) Approver {
 	current := a.handle.service.Caller
 	member := access.Caller{Scope: current.Scope}
 	for _, group := range slices.Compact(slices.Sorted(slices.Values(groups))) {
-		role := access.ApproverOf(group)
+		role := access.Role(userid.RoleOfGroup(group))
 		if !a.isForGroups() || current.Is(role) {
 			member.Roles = append(member.Roles, role)
 		}

@@ -202,14 +202,17 @@ func TestOIDC_GivesAGroupOnlyForTheProvidersName(t *testing.T) {
 		Audiences:      []string{"psych"},
 		ApproverGroups: map[string]string{"finance": "/Staff/Finance", "cfo": "/Board", "unnamed": ""},
 	})
-	for _, test := range []struct{ claim, want []string }{
-		{[]string{"/Staff/Finance"}, []string{"finance"}},
-		{[]string{"/Staff/Finance", "/Board"}, []string{"cfo", "finance"}},
+	for _, test := range []struct {
+		claim []string
+		want  []access.Role
+	}{
+		{[]string{"/Staff/Finance"}, []access.Role{"approver:finance"}},
+		{[]string{"/Staff/Finance", "/Board"}, []access.Role{"approver:cfo", "approver:finance"}},
 		{[]string{"approver:finance", "finance", "/staff/finance", "/Staff", ""}, nil},
 	} {
 		caller, err := callers.Authenticate(t.Context(), p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": test.claim}))
-		if err != nil || len(caller.Roles) != len(test.want) || !slices.Equal(caller.Groups("acme"), test.want) {
-			t.Errorf("the claim %q gives the roles %v, %v; want the groups %v", test.claim, caller.Roles, err, test.want)
+		if err != nil || !slices.Equal(caller.Roles, test.want) {
+			t.Errorf("the claim %q gives the roles %v, %v; want %v", test.claim, caller.Roles, err, test.want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ var (
 	oda      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "oda"}, Roles: []access.Role{access.Operator, access.Admin}}
 	eve      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "00u1f3a9c2-7b41"}, DisplayName: "Eve <i>Okafor</i>"}
 	long     = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: strings.Repeat("0a1b", 16)}, DisplayName: strings.Repeat("Wolfeschlegel", 7)}
-	fay      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "fay"}, Roles: []access.Role{access.Admin, access.ApproverOf("finance")}}
+	fay      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "fay"}, Roles: []access.Role{access.Admin, "approver:finance"}}
 	operator = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "root"}, Roles: []access.Role{access.Operator}}
 )
 

@@ -22,8 +22,8 @@ import (
 )
 
 var (
-	finance = access.ApproverOf("finance")
-	cfo     = access.ApproverOf("cfo")
+	finance = access.Role("approver:finance")
+	cfo     = access.Role("approver:cfo")
 )
 
 func withMembers(o *httpapi.Options) {

@@ -38,17 +38,6 @@ func PublicName(server, tool string) string {
 // Prefix returns the prefix of a server's public names, unless they are truncated.
 func Prefix(server string) string { return sanitize(server) + separator }
 
-// MatchOwnOrPrefixed is like [Match] for a server's own name of a tool, but also accepts a pattern that starts with the
-// server's [Prefix]. If the own name has a prefix too, as behind a gateway, the pattern is taken literally. Otherwise crm__*
-// would match all tools of a gateway whose alias is crm.
-func MatchOwnOrPrefixed(pattern, server, tool string) bool {
-	if Match(pattern, tool) {
-		return true
-	}
-	own, isPrefixed := strings.CutPrefix(pattern, Prefix(server))
-	return isPrefixed && !strings.Contains(tool, separator) && Match(own, tool)
-}
-
 // CanBeOf reports whether a public name may belong to one of a server's tools. A truncated name can match
 // several servers whose aliases share a prefix.
 func CanBeOf(public, server string) bool {

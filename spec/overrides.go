@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/omit"
 	"github.com/psych-systems/psych-go/internal/base/strictyaml"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -37,7 +38,7 @@ type Override struct {
 func (s Server) OverrideFor(tool string) (combined Override) {
 	var patterns []string
 	for pattern := range s.Overrides {
-		if narrow.MatchOwnOrPrefixed(pattern, s.Name, tool) {
+		if toolcall.MatchOverride(pattern, s.Name, tool) {
 			patterns = append(patterns, pattern)
 		}
 	}

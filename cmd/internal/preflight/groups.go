@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/userid"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 )
@@ -59,7 +60,7 @@ func (m membership) check(rules []approval.Rule, tenant, owner string) (warnings
 				continue
 			}
 			warning := fmt.Sprintf("the rule %s%s waits for the group %s, but no token has the role %s, and http.oidc.approver_groups "+
-				"does not name it; check its spelling, or grant that role", rule.Name, owner, group, access.ApproverOf(group))
+				"does not name it; check its spelling, or grant that role", rule.Name, owner, group, userid.RoleOfGroup(group))
 			if m.stored.isUnread {
 				warning += " (add --stored to check the tokens in PostgreSQL too)"
 			}
@@ -74,7 +75,7 @@ func (m membership) hasMember(group, tenant string) bool {
 	if m.http.OIDC != nil && m.http.OIDC.ApproverGroups[group] != "" {
 		return true
 	}
-	role := access.ApproverOf(group)
+	role := access.Role(userid.RoleOfGroup(group))
 	appliesIn := func(home string, isOperator bool) bool { return tenant == registry.All || tenant == home || isOperator }
 	for _, holder := range m.stored.members {
 		if holder.Is(role) && appliesIn(holder.Scope.Tenant, holder.Is(access.Operator)) {

@@ -28,8 +28,8 @@ func TestGroupWarnings_NameOnlyTheGroupsWithoutMembers(t *testing.T) {
 	found := stored{
 		policies: map[string][]byte{"acme": policy, "globex": policy},
 		members: []access.Caller{
-			{Scope: messages.Scope{Tenant: "acme"}, Roles: []access.Role{access.ApproverOf("stored")}},
-			{Scope: messages.Scope{Tenant: "ops"}, Roles: []access.Role{access.ApproverOf("global"), access.Operator}},
+			{Scope: messages.Scope{Tenant: "acme"}, Roles: []access.Role{"approver:stored"}},
+			{Scope: messages.Scope{Tenant: "ops"}, Roles: []access.Role{"approver:global", access.Operator}},
 		},
 	}
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
@@ -137,7 +138,7 @@ func (s *stored) addTenants(replica *registry.Registry) {
 		s.tokenTenants = append(s.tokenTenants, entry.Tenant)
 		holder := access.Caller{Scope: messages.Scope{Tenant: entry.Tenant}, Roles: entry.Token.Roles}
 		isValid := entry.Token.ExpiresAt.IsZero() || entry.Token.ExpiresAt.After(time.Now())
-		if isValid && holder.Groups(entry.Tenant) != nil {
+		if isValid && agentrun.GroupsOf(holder, entry.Tenant) != nil {
 			s.members = append(s.members, holder)
 		}
 	}

@@ -30,7 +30,7 @@ type GroupView struct {
 
 func (s Service) viewOf(ctx context.Context, found journal.Summary) (GroupView, error) {
 	defer membudget.Mark(ctx)()
-	groups := s.Caller.Groups(found.Scope.Tenant)
+	groups := GroupsOf(s.Caller, found.Scope.Tenant)
 	requestedAt := map[int64]time.Time{}
 	run, err := s.Runs().Retain(ctx, found.RunID, func(record journal.Record) {
 		if wait, ok := record.Entry.(journal.Suspended); ok && runstore.IsFor(wait, groups) {

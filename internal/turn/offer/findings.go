@@ -147,7 +147,7 @@ func (c *comparison) checkOverrides(s *Server) {
 		if c.OnlyLosses && len(override.Omit) == 0 { // each Run would otherwise compare every description with every tool
 			continue
 		}
-		isOverridden := func(name string) bool { return narrow.MatchOwnOrPrefixed(pattern, s.Alias, name) }
+		isOverridden := func(name string) bool { return toolcall.MatchOverride(pattern, s.Alias, name) }
 		if matched := s.matching(isOverridden); len(matched) > 0 {
 			c.checkDescribedArguments(s, pattern, matched)
 			continue
