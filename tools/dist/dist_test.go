@@ -49,7 +49,7 @@ func TestDist_LinuxArchiveRunsAnAgent(t *testing.T) {
 		command.Env = []string{"HOME=" + out}
 		return command
 	}
-	expectOutput(t, unpacked("--version"), "v1.2.3")
+	expectOutput(t, unpacked("--version"), "runtime version 1.2.3,")
 	expectOutput(t, unpacked("check", "deploy/example/specs/support.yaml", "--config", "deploy/example/runtime.yaml"), "")
 
 	// The README's commands, with a mock as the model.

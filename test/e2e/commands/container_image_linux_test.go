@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/tidwall/gjson"
@@ -22,7 +23,8 @@ func TestImage_BuildsAndIsPushedForBothArchitectures(t *testing.T) {
 	runShell(t, root, "tools/container/bases")
 	runShell(t, root, dockerGuide(t, "sh build"))
 	version := runShell(t, root, "git describe --tags --always")
-	contains(t, runShell(t, root, "docker run --rm psych --version"), version)
+	printed := "runtime version " + strings.TrimPrefix(version, "v")
+	contains(t, runShell(t, root, "docker run --rm psych --version"), printed)
 
 	repository := startRegistry(t) + "/team/psych"
 	script := fmt.Sprintf("IMAGE_REPOSITORY=%s tools/release/image", repository)
@@ -38,7 +40,7 @@ func TestImage_BuildsAndIsPushedForBothArchitectures(t *testing.T) {
 	if got := gjson.Get(manifest, "manifests.#.platform.architecture").Raw; got != `["amd64","arm64"]` {
 		t.Errorf("the tag has the architectures %s", got)
 	}
-	contains(t, runShell(t, root, "docker run --rm "+tag+" --version"), version)
+	contains(t, runShell(t, root, "docker run --rm "+tag+" --version"), printed)
 	runShell(t, root, fmt.Sprintf("docker rmi %s %[1]s-amd64 %[1]s-arm64; docker image prune --force", tag))
 }
 
