@@ -3,14 +3,14 @@ description: Installs Go, Node.js and micromamba. The make targets install every
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@v7
       with:
         go-version: 1.27.x
         check-latest: true
-    - uses: actions/setup-node@v6
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     # Ubuntu denies user namespaces to the sandbox's unprivileged user. A privileged container can change that for its runner.
