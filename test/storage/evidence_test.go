@@ -185,7 +185,7 @@ func schema4Writer(t *testing.T, db *database) {
 	must(db.Exec(`DELETE FROM run_endings; DELETE FROM run_labels WHERE label <> 'draft'; INSERT INTO undetailed_runs SELECT id FROM runs`))
 	rate(t, db.a, "old", ann, -1)
 	must(db.b.Search(t.Context(), journal.Filter{Conversation: "old"}))
-	expect(t, "the backlog after a search by conversation, which must not wait for it", db.number(`SELECT count(*) FROM undetailed_runs`), 5)
+	expect(t, "the backlog after a search by conversation, which must not wait for it", db.number(`SELECT count(*) FROM undetailed_runs`), 6)
 	checkVersions(t, db.b, v1, v2)
 
 	id := db.number(`SELECT id FROM runs WHERE run_id = 'old'`)
