@@ -226,6 +226,13 @@ func TestDeleteConversation_IsLinearAndInBatches(t *testing.T) {
 			isDerived := i > 0 && i%8 != 6
 			expect(t, fmt.Sprint("the marker of Run ", i), must(runstore.WasDeleted(t.Context(), inner, "acme", id)), isDerived)
 		}
+
+		// The real PostgreSQL store sends the statements of a batch in one round trip.
+		ids = writeLongChat(t, inner, ann, 4, false)
+		newCostAPI(t, inner).do("DELETE", "/v1/conversations/"+ids[0])
+		l.expectEmpty(t)
+		expect(t, "recorded deletions", len(deletionLog(t, inner, "run.delete")), length+len(ids))
+		expect(t, "the last marker", must(runstore.WasDeleted(t.Context(), inner, "acme", ids[3])), true)
 	})
 }
 
