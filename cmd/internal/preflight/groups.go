@@ -24,7 +24,7 @@ func groupWarnings(deployed config.Config, found stored) []string {
 	if deployed.HTTP == nil { // only the command line or a Go program can approve, and those need no role
 		return nil
 	}
-	groups := membership{http: deployed.HTTP, stored: found}
+	groups := membership{http: deployed.HTTP, stored: found, homes: map[string]map[string]bool{}}
 	if deployed.HTTP.Tokens != "" {
 		groups.file = access.NewTokens(deployed.HTTP.Tokens)
 	}
@@ -50,6 +50,8 @@ type membership struct {
 	// file is nil if there is no tokens file.
 	file   *access.Tokens
 	stored stored
+	// homes caches the results of [membership.homesOf] by group, because every tenant may name the same group.
+	homes map[string]map[string]bool
 }
 
 // check returns a warning for each group of the rules that has no member in a tenant. owner follows a rule's name in the warning.
@@ -75,21 +77,33 @@ func (m membership) hasMember(group, tenant string) bool {
 	if m.http.OIDC != nil && m.http.OIDC.ApproverGroups[group] != "" {
 		return true
 	}
-	role := access.Role(userid.RoleOfGroup(group))
-	appliesIn := func(home string, isOperator bool) bool { return tenant == registry.All || tenant == home || isOperator }
+	if m.homes[group] == nil {
+		m.homes[group] = m.homesOf(access.Role(userid.RoleOfGroup(group)))
+	}
+	homes := m.homes[group]
+	return homes[tenant] || homes[registry.All] || (tenant == registry.All && len(homes) > 0)
+}
+
+// homesOf returns the set of tenants in which a token has a role. An operator's role applies in "*".
+func (m membership) homesOf(role access.Role) map[string]bool {
+	homes := map[string]bool{}
+	add := func(home string, isOperator bool) {
+		if isOperator {
+			home = registry.All
+		}
+		homes[home] = true
+	}
 	for _, holder := range m.stored.members {
-		if holder.Is(role) && appliesIn(holder.Scope.Tenant, holder.Is(access.Operator)) {
-			return true
+		if holder.Is(role) {
+			add(holder.Scope.Tenant, holder.Is(access.Operator))
 		}
 	}
 	if m.file == nil {
-		return false
+		return homes
 	}
 	operators := m.file.WithRole(access.Operator)
 	for _, holder := range m.file.WithRole(role) {
-		if appliesIn(holder.Tenant, slices.Contains(operators, holder)) {
-			return true
-		}
+		add(holder.Tenant, slices.Contains(operators, holder))
 	}
-	return false
+	return homes
 }
