@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openai/openai-go/v3"
-	"github.com/openai/openai-go/v3/option"
+	"github.com/openai/openai-go/v4"
+	"github.com/openai/openai-go/v4/option"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -19,7 +19,7 @@ import (
 // ask sends one streamed request through the official SDK.
 func ask(t *testing.T, m *mcptest.Model, messages ...openai.ChatCompletionMessageParamUnion) (openai.ChatCompletion, error) {
 	t.Helper()
-	service := openai.NewChatCompletionService(option.WithBaseURL(m.URL()), option.WithHTTPClient(newClient(t, "")),
+	service := openai.NewChatCompletionService(option.WithBaseURL(m.URL()), option.WithUnsafeAllowHTTP(),
 		option.WithAPIKey("model-key"), option.WithMaxRetries(0))
 	stream := service.NewStreaming(t.Context(), openai.ChatCompletionNewParams{
 		Model: "m", Messages: messages,

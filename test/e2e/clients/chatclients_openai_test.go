@@ -8,15 +8,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/openai/openai-go/v3"
-	"github.com/openai/openai-go/v3/option"
+	"github.com/openai/openai-go/v4"
+	"github.com/openai/openai-go/v4/option"
 
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 func (f *chatFixture) openAI(node int, options ...option.RequestOption) *openai.ChatCompletionService {
-	client := openai.NewClient(append(options, option.WithBaseURL(f.urls[node]+"/v1"), option.WithAPIKey("ann"))...)
+	client := openai.NewClient(append(options, option.WithBaseURL(f.urls[node]+"/v1"), option.WithUnsafeAllowHTTP(), option.WithAPIKey("ann"))...)
 	return &client.Chat.Completions
 }
 
