@@ -6,6 +6,7 @@ package spec_test
 import (
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -21,7 +22,11 @@ func joined(count int, item string) string {
 	return strings.Join(items, ",")
 }
 
+// allocatedBy returns the bytes that f allocates. A garbage collection or a move to another processor would make f miss a
+// pooled buffer that it has just returned, so both are prevented.
 func allocatedBy(f func()) int {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
