@@ -12,10 +12,9 @@ import (
 
 // requireAbsentNotes aborts its transaction if one of the given notes exists. Plain SQL cannot raise an error, so it takes
 // the square root of a negative number. That depends on the row, because the planner would evaluate a constant.
-const requireAbsentNotes = `SELECT FROM unnest((SELECT $1::text[]), (SELECT $2::text[]), (SELECT $3::text[])) AS absent (tenant, principal, name)
-	WHERE (SELECT sqrt(-length(notes.name)::float8) FROM psych_journal.notes
-		WHERE notes.tenant = absent.tenant AND notes.principal = absent.principal AND notes.name = absent.name
-			AND expires_at > (SELECT $4::bigint)) > 0`
+var requireAbsentNotes = `SELECT FROM unnest((SELECT $1::text[]), (SELECT $2::text[]), (SELECT $3::text[])) AS absent (tenant, principal, name)
+	WHERE (SELECT sqrt(-length(notes.name)::float8)` + sqljournal.FromNote("absent.tenant", "absent.principal", "absent.name") + `
+		AND expires_at > (SELECT $4::bigint)) > 0`
 
 // checkAbsentNotes adds requireAbsentNotes to a commit, if one of its appends needs that.
 func checkAbsentNotes(commit *statements, sealing *sqljournal.Sealing, appends []*groupcommit.Append) {

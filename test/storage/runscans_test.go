@@ -46,3 +46,16 @@ func TestSearch_ReadsOnlyItsConversationInANewJournal(t *testing.T) {
 		expect(t, "the Runs found", len(must(store.Search(t.Context(), newest))), 1)
 	})
 }
+
+// A follow-up may come long after its conversation's last message.
+func TestSearch_SkipsTheNewerRunsOfOtherConversations(t *testing.T) {
+	t.Parallel()
+	expectFewRowsPerRun(t, func(store *postgres.Store, id string) {
+		started := start("acme", "crm")
+		started.Scope.Principal = "ann"
+		check(write(t, store, id, 0, epoch, started, completed))
+		query := journal.Query{Tenant: "acme", Principal: "ann", Limit: 1}
+		newest := journal.Filter{Query: query, Conversation: "run0", Kind: journal.KindAgent}
+		expect(t, "the Runs found", len(must(store.Search(t.Context(), newest))), 1)
+	})
+}

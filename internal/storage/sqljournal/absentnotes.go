@@ -12,7 +12,7 @@ func FindNotes(ctx context.Context, s *Store, q Querier, appends []*groupcommit.
 	var queries []Query
 	for _, pending := range appends {
 		for _, note := range pending.AbsentNotes {
-			statement := Statement{selectNote, []any{note.Scope.Tenant, note.Scope.Principal, s.sealing.NoteName(note.Name), time.Now().UnixNano()}}
+			statement := Statement{s.db.Dialect().selectNote(), []any{note.Scope.Tenant, note.Scope.Principal, s.sealing.NoteName(note.Name), time.Now().UnixNano()}}
 			queries = append(queries, Query{statement, func(Row) error {
 				found = append(found, pending)
 				return nil

@@ -137,7 +137,7 @@ func unusable(message string) error {
 
 // queryKeyRow returns the value of the note [inventory.DataKey], or nil.
 func queryKeyRow(ctx context.Context, q Querier) (row []byte, err error) {
-	err = q.Query(ctx, Into(&row), selectNote, "", "", inventory.DataKey.Name(), int64(0))
+	err = q.Query(ctx, Into(&row), selectNotePortably, "", "", inventory.DataKey.Name(), int64(0))
 	return row, err
 }
 

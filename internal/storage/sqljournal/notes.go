@@ -18,7 +18,25 @@ const (
 	expiredPerSweep = 4 * putsPerSweep
 )
 
-const selectNote = `SELECT value FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3 AND expires_at > $4`
+// FromNote returns the FROM and WHERE clauses with which PostgreSQL finds one note. The arguments are SQL expressions.
+//
+// Given three equalities, PostgreSQL prefers the smaller index notes_by_tenant_expiry whenever it expects a tenant to have
+// few notes, as it does for a new tenant or among many small ones. Each lookup then reads all notes of that tenant. Only the
+// primary key provides the order of this subquery, so its plan does not depend on the statistics.
+func FromNote(tenant, principal, name string) string {
+	key := `(` + tenant + `, ` + principal + `, ` + name + `)`
+	return ` FROM (SELECT * FROM psych_journal.notes WHERE (tenant, principal, name) >= ` + key + `
+		ORDER BY tenant, principal, name LIMIT 1) AS notes WHERE (notes.tenant, notes.principal, notes.name) = ` + key
+}
+
+// selectNotePortably works on both databases, but on PostgreSQL it is quick only for a tenant that has few notes.
+const selectNotePortably = `SELECT value FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3 AND expires_at > $4`
+
+// The subquery hides the tenant from the planner, which would expect no further notes after the last tenant that it knows.
+var selectNotePostgres = `SELECT value` + FromNote(`(SELECT $1::text)`, `$2`, `$3`) + ` AND expires_at > $4`
+
+// selectNote returns the query for the value of an unexpired note. $4 is the current time.
+func (d Dialect) selectNote() string { return d.Pick(selectNotePortably, selectNotePostgres) }
 
 // insertNote stores a note. The statements below complete it, and differ in what they do if the name has a note. $6 is the
 // current time.
@@ -86,7 +104,7 @@ func (s *Store) writeNote(ctx context.Context, scope messages.Scope, write Query
 // Note implements journal.NoteStore.
 func (s *Store) Note(ctx context.Context, scope messages.Scope, name string) ([]byte, error) {
 	name = s.sealing.NoteName(name)
-	stored, err := SelectValue[[]byte](ctx, s.db, selectNote, scope.Tenant, scope.Principal, name, time.Now().UnixNano())
+	stored, err := SelectValue[[]byte](ctx, s.db, s.db.Dialect().selectNote(), scope.Tenant, scope.Principal, name, time.Now().UnixNano())
 	if err != nil {
 		return nil, err
 	}
@@ -150,11 +168,13 @@ func (s *Store) DeleteNotes(ctx context.Context, scope messages.Scope, limit int
 
 const (
 	deleteSelectedNotes = `DELETE FROM psych_journal.notes WHERE (tenant, principal, name) IN (SELECT tenant, principal, name`
-	expiredNotes        = ` FROM psych_journal.notes WHERE expires_at <= $2 ORDER BY expires_at LIMIT $1`
+	// deleteNotesByAddress uses no index, because PostgreSQL may choose the wrong one for a key; see [FromNote].
+	deleteNotesByAddress = `DELETE FROM psych_journal.notes WHERE ctid = ANY(ARRAY(SELECT ctid`
+	expiredNotes         = ` FROM psych_journal.notes WHERE expires_at <= $2 ORDER BY expires_at LIMIT $1`
 )
 
 // deleteExpiredNotes returns a statement that deletes up to $1 notes that have expired by $2. It skips locked notes,
 // which may be another tenant's or about to be replaced.
 func (s *Store) deleteExpiredNotes() string {
-	return s.db.Dialect().Pick(deleteSelectedNotes+expiredNotes+`)`, deleteSelectedNotes+expiredNotes+` FOR UPDATE SKIP LOCKED)`)
+	return s.db.Dialect().Pick(deleteSelectedNotes+expiredNotes+`)`, deleteNotesByAddress+expiredNotes+` FOR UPDATE SKIP LOCKED))`)
 }

@@ -210,7 +210,14 @@ func (q *runQuery) chooseIndex(f journal.Filter, leading *label) {
 
 // readConversations makes the query read only the Runs whose conversation ID satisfies the given SQL comparison.
 func (q *runQuery) readConversations(comparison string) {
-	q.from = `(` + conversationMembers(comparison) + `) AS members CROSS JOIN psych_journal.runs` + q.dialect.Pick(" NOT INDEXED", "")
+	q.from = `(` + conversationMembers(comparison) + `) AS members CROSS JOIN `
+	if q.dialect == Postgres {
+		// If PostgreSQL expects a tenant to have few Runs, it would start with the tenant's index, and read all Runs that are
+		// newer than the conversation. OFFSET 0 forces it to start with the members.
+		q.from += `LATERAL (SELECT * FROM psych_journal.runs WHERE id = members.id OFFSET 0) AS runs`
+		return
+	}
+	q.from += `psych_journal.runs NOT INDEXED`
 	q.where(`runs.id = members.id`)
 }
 
