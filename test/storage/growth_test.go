@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/runs/runstore"
+	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -191,6 +192,26 @@ func TestReadAhead_DoesNotCallADeletedRunCorrupt(t *testing.T) {
 	must(s.Read(ctx, "a", 0))
 	must(s.DeleteRun(ctx, "b"))
 	expect(t, "records of the deleted Run", len(must(s.Read(ctx, "b", 0))), 0)
+}
+
+// A search by conversation fails in a journal that has not been migrated or indexed yet, whose Runs can still be read.
+func TestReadAhead_IsSkippedIfItsSearchFails(t *testing.T) {
+	t.Parallel()
+	counting, inner := openCounting(sqliteLocation(t), false)
+	ids := writeLongChat(t, inner, ann, 5, false)
+	last := ids[len(ids)-1]
+	hasSearched := false
+	spent := &cost{before: func(statement string) error {
+		if !strings.Contains(statement, "AS members") {
+			return nil
+		}
+		hasSearched = true
+		return errors.New("no such column: conversation")
+	}}
+	got := must(evalcase.Export(spent.in(t.Context()), counting, last))
+	want := must(evalcase.Export(t.Context(), counting, last))
+	expect(t, "the case", string(got), string(want))
+	expect(t, "whether it has searched", hasSearched, true)
 }
 
 // deletionLog returns the targets of the audit records with an action, oldest first.

@@ -41,14 +41,20 @@ func WithReadAhead(ctx context.Context, ids []string) context.Context {
 }
 
 // WithReadAheadOf is like [WithReadAhead] for the Runs that match a filter. It searches only if the store can read ahead.
-func WithReadAheadOf(ctx context.Context, store journal.Store, filter journal.Filter) (context.Context, error) {
+//
+// A search can fail where single reads succeed, as in a journal that has not been migrated or indexed yet. WithReadAheadOf
+// then returns ctx, in which each Run is read by itself.
+func WithReadAheadOf(ctx context.Context, store journal.Store, filter journal.Filter) context.Context {
 	searcher := storeext.Find[journal.Searcher](store)
 	isSQL := storeext.InternalOf(store).SchemaVersion() > 0
 	if searcher == nil || !isSQL {
-		return ctx, nil
+		return ctx
 	}
 	runs, err := searcher.Search(ctx, filter)
-	return WithReadAhead(ctx, IDs(runs)), err
+	if err != nil {
+		return ctx
+	}
+	return WithReadAhead(ctx, IDs(runs))
 }
 
 // IDs returns the IDs of Runs.

@@ -51,9 +51,7 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 		// Usually only the first Run is read. If there are more, as behind a wrapper, there may be many.
 		lookedUp++
 		if lookedUp == readAheadAfter {
-			if ctx, err = runlog.WithReadAheadOf(ctx, store, earlierRuns(head, id)); err != nil {
-				return nil, runstore.Failure(err)
-			}
+			ctx = runlog.WithReadAheadOf(ctx, store, earlierRuns(head, id))
 		}
 		started, err := runstore.Start(ctx, store, id)
 		if err != nil {

@@ -60,10 +60,7 @@ func (r *recorder) markTyped(ctx context.Context, log *journal.State) error {
 	// The view reads every earlier Run of the conversation, and their sub-agents.
 	const maxReadAhead = 2000
 	earlier := journal.Query{Tenant: log.Started.Scope.Tenant, Before: log.RunID, Limit: maxReadAhead}
-	ctx, err := runlog.WithReadAheadOf(ctx, r.definitions.Store, journal.Filter{Query: earlier, Conversation: cmp.Or(log.Started.Conversation, log.RunID)})
-	if err != nil {
-		return err
-	}
+	ctx = runlog.WithReadAheadOf(ctx, r.definitions.Store, journal.Filter{Query: earlier, Conversation: cmp.Or(log.Started.Conversation, log.RunID)})
 	at := trust.PositionOf(log, "")
 	at.Turn = 1
 	view, err := trust.Reader{Store: r.definitions.Store, Rules: gate.Rules{Process: &gate.Settings{}}}.View(ctx, at)
