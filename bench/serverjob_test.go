@@ -73,6 +73,7 @@ type jobPeers struct {
 	// beforeDelta and duringCall set the pace. They are never nil.
 	beforeDelta atomic.Pointer[func(step jobStep, delta int)]
 	duringCall  func()
+	delays      textDelays
 
 	mu                     sync.Mutex
 	requests, requestBytes int
@@ -145,10 +146,15 @@ func (p *jobPeers) serveModel(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	beforeDelta, chunks := *p.beforeDelta.Load(), newChunkWriter(w)
+	var sent []textMark
+	length := 0
 	for i, text := range step.deltas() {
 		beforeDelta(step, i)
+		length += len(text)
+		sent = append(sent, textMark{length, time.Now()})
 		chunks.delta(`"content":"` + text + `"`)
 	}
+	p.delays.addResponse(step, sent)
 	if step == step.last() {
 		chunks.finish("stop", len(body)/4)
 		return
@@ -244,7 +250,8 @@ type jobReply struct {
 	// run is the ID to which the client sends the next message.
 	run       string
 	firstText time.Duration
-	deltas    int
+	// deltas has a mark for each event with text.
+	deltas []textMark
 	// held holds the IDs of the calls that the client has approved.
 	held []string
 }
@@ -285,10 +292,11 @@ func sendJobMessage(ctx context.Context, to *hop, step jobStep, previous string,
 	for lines.Scan() {
 		switch event := gjson.ParseBytes(bytes.TrimPrefix(lines.Bytes(), []byte("data: "))); event.Get("type").Str {
 		case "text_delta":
-			if reply.deltas++; reply.deltas == 1 {
+			if len(reply.deltas) == 0 {
 				reply.firstText = time.Since(start)
 			}
 			streamed.WriteString(event.Get("text").Str)
+			reply.deltas = append(reply.deltas, textMark{streamed.Len(), time.Now()})
 		case "suspended":
 			reply.held = append(reply.held, event.Get("call_id").Str)
 			approveJobCall(ctx, to, event)

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,8 +12,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/psych-systems/psych-go/internal/testutil/pgcost"
 )
 
 var _ = registerGroup("servers", measureServers)
@@ -27,7 +24,8 @@ func measureServers(tb testing.TB, _ effort) []row {
 	t := tb.(*testing.T)
 	all, variants := contestants(t)
 	database := startDatabase(t)
-	var cpu, protocols, memory, traffic, stored, crashes []row
+	var loaded, cpu, protocols, memory, traffic, stored, crashes []row
+	t.Run("loaded", func(t *testing.T) { loaded = measureLoadedCPU(t, all) })
 	t.Run("cpu", func(t *testing.T) { cpu = measureJobCPU(t, all) })
 	t.Run("protocols", func(t *testing.T) { protocols = measureProtocolCPU(t, all[psychSide]) })
 	t.Run("memory", func(t *testing.T) { memory = measureJobMemory(t, database, all) })
@@ -41,7 +39,7 @@ func measureServers(tb testing.TB, _ effort) []row {
 		untimed.Go(func() { t.Run("crashes", func(t *testing.T) { crashes = measureCrashes(t, database, resuming) }) })
 	}
 	untimed.Wait()
-	return slices.Concat(cpu, protocols, memory, traffic, stored, crashes)
+	return slices.Concat(loaded, cpu, protocols, memory, traffic, stored, crashes)
 }
 
 // againstFloor returns the row of the runtime's value against the floor's. The details have every contestant's.
@@ -64,95 +62,6 @@ func eachContestant(t *testing.T, all []contestant, measure func(t *testing.T, s
 		running.Go(func() { t.Run(c.name, func(t *testing.T) { measure(t, i) }) })
 	}
 	running.Wait()
-}
-
-// The figures of one chat in a round of [measureJobCPU].
-const (
-	chatCPU = iota
-	chatDatabaseCPU
-	chatStatements
-	chatKilobytes
-	chatDeltas
-)
-
-// measureJobCPU returns the rows about the CPU time and the statements of a chat.
-func measureJobCPU(t *testing.T, all []contestant) []row {
-	medians := compareCPU(t, all, jobTools)
-	ours := medians[psychSide]
-	var statements []string
-	for side, m := range medians {
-		statements = append(statements, fmt.Sprintf("%s: %.0f", all[side].name, m[chatStatements]))
-	}
-	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 2.8, all, func(side int) (float64, string) {
-		m := medians[side]
-		return m[chatCPU], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events",
-			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
-	})
-	if len(all) > einoSide {
-		few := compareCPU(t, []contestant{all[psychSide], all[einoSide]}, fewJobTools)
-		rows = append(rows,
-			cpuAgainstEino("The same against eino", 1.25, ours, medians[einoSide]).aimingAt(1),
-			cpuAgainstEino("The same with 5 tools instead of 40", 1.55, few[0], few[1]).aimingAt(1.15))
-	}
-	return append(rows, atMost("Statements per chat", math.Round(ours[chatStatements]), 30, "statements").with("%s", strings.Join(statements, "<br>")))
-}
-
-func cpuAgainstEino(measure string, limit float64, ours, eino []float64) row {
-	withoutDatabase := (ours[chatCPU] - ours[chatDatabaseCPU]) / (eino[chatCPU] - eino[chatDatabaseCPU])
-	return atMost(measure, ours[chatCPU]/eino[chatCPU], limit, times).with("%.1f ms against %.1f ms; %.2f times without the database",
-		ours[chatCPU], eino[chatCPU], withoutDatabase)
-}
-
-// compareCPU returns the median figures of each contestant with the given number of tools. It stops their servers afterwards,
-// so that they do not wake the machine during a later measurement.
-func compareCPU(t *testing.T, all []contestant, tools int) (medians [][]float64) {
-	ok := t.Run(fmt.Sprint(tools, " tools"), func(t *testing.T) {
-		var sides []func() []float64
-		for _, c := range all {
-			sides = append(sides, startCPUSide(t, c, tools))
-		}
-		medians = effort{rounds: sized(1, 5)}.alternateAll(sides...)
-	})
-	if !ok || medians == nil {
-		t.SkipNow()
-	}
-	ours := medians[psychSide]
-	for side, m := range medians {
-		if math.Abs(m[chatKilobytes]/ours[chatKilobytes]-1) > 0.05 {
-			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[chatKilobytes], all[side].name, ours[chatKilobytes])
-		}
-	}
-	return medians
-}
-
-// startCPUSide starts a contestant, and returns a function that measures one round. The contestant has its own PostgreSQL
-// server, because an idle side's polls would otherwise count as another's.
-func startCPUSide(t testing.TB, c contestant, tools int) func() []float64 {
-	chats := sized(2, 20)
-	interval := sized(0, deltaInterval)
-	meter := pgcost.Start(t)
-	database := &databaseServer{postmaster: meter.Number(selectPostmaster)}
-	s := c.on(t, meter.URL, newJobPeersWith(t, tools))
-	s.load(chats, 2, 0) // warm-up
-	s.peers.pace(func(jobStep, int) { time.Sleep(interval) })
-	return func() []float64 {
-		var own, postgres time.Duration
-		var kilobytes, deltas float64
-		cost := meter.Measure(func() {
-			ownBefore := s.cpu()
-			postgresBefore := database.cpu(t)
-			kilobytes, deltas = s.load(chats, 2, 20*interval)
-			own = s.cpu() - ownBefore
-			postgres = database.cpu(t) - postgresBefore
-		})
-		return []float64{
-			chatCPU:         (own + postgres).Seconds() * 1000 / float64(chats),
-			chatDatabaseCPU: postgres.Seconds() * 1000 / float64(chats),
-			chatStatements:  float64(cost.Statements) / float64(chats),
-			chatKilobytes:   kilobytes,
-			chatDeltas:      deltas,
-		}
-	}
 }
 
 func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) []row {

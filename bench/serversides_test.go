@@ -170,9 +170,11 @@ func (s *jobSide) chat(ctx context.Context, messages int) (replies []jobReply, e
 	defer cancel()
 	number, reply := int(s.chats.Add(1)), jobReply{}
 	for message := range messages {
-		if reply, err = sendJobMessage(ctx, s.serverFor(number), jobStep{chat: number, message: message}, reply.run, false); err != nil {
+		step := jobStep{chat: number, message: message}
+		if reply, err = sendJobMessage(ctx, s.serverFor(number), step, reply.run, false); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.name, err)
 		}
+		s.peers.delays.addReply(step, reply.deltas)
 		replies = append(replies, reply)
 	}
 	return replies, nil
@@ -196,7 +198,7 @@ func (s *jobSide) load(chats, messages int, period time.Duration) (kilobytes, de
 		time.Sleep(rand.N(period + 1))
 		replies, err := s.chat(ctx, messages)
 		for _, reply := range replies {
-			streamed.Add(int64(reply.deltas))
+			streamed.Add(int64(len(reply.deltas)))
 		}
 		return err
 	})
