@@ -191,28 +191,27 @@ func TestEvents_EndWhenTheStoreHasLostTheLastRecord(t *testing.T) {
 	})
 }
 
-func TestEvents_BatchOnlyTheLaterDeltasOfABusyHub(t *testing.T) {
+func TestEvents_AreNeverDelayed(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		r := newLocalRun()
 		expect := r.watch(t, r.hub)
-		// after publishes a change once the watcher is waiting, and checks how long its event takes.
-		after := func(pause, want time.Duration, publish func(), kind journal.Type, text string) {
+		// after publishes a change once the watcher is waiting, and checks that its event takes no time.
+		after := func(pause time.Duration, publish func(), kind journal.Type, text string) {
 			t.Helper()
 			published := time.Now().Add(pause)
 			time.AfterFunc(pause, publish)
-			if expect(kind, text); time.Since(published) != want {
-				t.Errorf("%s %q took %v, want %v", kind, text, time.Since(published), want)
+			if expect(kind, text); time.Since(published) != 0 {
+				t.Errorf("%s %q took %v", kind, text, time.Since(published))
 			}
 		}
 		say := func(text string) func() { return func() { r.Text(text) } }
 		const soon = time.Millisecond
-		after(soon, 0, say("first"), TextDelta, "first")
-		after(soon, 0, say("alone"), TextDelta, "alone")
-		time.AfterFunc(2*soon, say("c"))
-		after(soon, batchInterval-soon, say("b"), TextDelta, "bc")
-		after(soon, 0, r.Reset, TextReset, "")
-		after(soon, 0, say("again"), TextDelta, "again")
-		after(soon, 0, func() { r.record(journal.ModelCallFinished{Text: "again"}) }, journal.TypeModelCallFinished, "")
+		after(soon, say("first"), TextDelta, "first")
+		after(soon, say("second"), TextDelta, "second")
+		after(soon, say("third"), TextDelta, "third")
+		after(soon, r.Reset, TextReset, "")
+		after(soon, say("again"), TextDelta, "again")
+		after(soon, func() { r.record(journal.ModelCallFinished{Text: "again"}) }, journal.TypeModelCallFinished, "")
 	})
 }
 

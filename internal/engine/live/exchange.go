@@ -63,7 +63,7 @@ func (e *exchange) onRequest(peer string, request *messages.WatchRun) (mayNeedOw
 	watch, known := e.watches[key]
 	if !known {
 		watch = &peerWatch{}
-		watch.run = e.hub.subscribe(key.run, func(bool) {
+		watch.run = e.hub.subscribe(key.run, func() {
 			if watch.armed.Swap(false) {
 				e.wake(key)
 			}

@@ -15,7 +15,7 @@ func TestExchange_ReportsANewWatchOfANodeWithoutASlot(t *testing.T) {
 				reports++
 			}
 		}}
-		watcher.hub.subscribe(runID, func(bool) {}).watchers.Add(1)
+		watcher.hub.subscribe(runID, func() {}).watchers.Add(1)
 
 		watcher.request(runID, hasSlot, "receiver")
 		watcher.renew([]string{"receiver"})

@@ -117,7 +117,7 @@ func (s *simulation) anyClient() *client {
 
 func (s *simulation) connect(c *client) {
 	c.hub, c.position = s.anyHub(), newCursor(c.seq)
-	c.run = c.hub.subscribe(runID, func(bool) {})
+	c.run = c.hub.subscribe(runID, func() {})
 	c.run.watchers.Add(1)
 }
 
