@@ -50,12 +50,14 @@ func (s internal) DeleteTrees(ctx context.Context, runIDs []string) (done int, e
 		}
 		var rows []int64
 		queued = nil
-		for done = 0; done < len(runIDs); done++ {
+		done = 0
+		for _, id := range runIDs {
 			var members []int64
-			if members, mustKeep = deletableRows(runIDs[done], trees[runIDs[done]]); mustKeep != nil {
+			if members, mustKeep = deletableRows(id, trees[id]); mustKeep != nil {
 				break
 			}
 			rows = append(rows, members...)
+			done++
 		}
 		if len(rows) > 0 {
 			queued, err = s.removeRuns(ctx, tx, rows)
