@@ -32,7 +32,15 @@ func (e effort) alternate(ours, theirs func() float64) (us, them float64) {
 
 // alternateAll is [effort.alternate] for any number of sides, each with several figures.
 func (e effort) alternateAll(sides ...func() []float64) (medians [][]float64) {
-	measured := make([][][]float64, len(sides)) // by side, figure and round
+	return e.measureRounds(sides...).medians()
+}
+
+// measurements holds figures by side, figure and round.
+type measurements [][][]float64
+
+// measureRounds is like [effort.alternateAll], but returns the figures of every round.
+func (e effort) measureRounds(sides ...func() []float64) measurements {
+	measured := make(measurements, len(sides))
 	for round := range e.rounds {
 		for i := range sides {
 			side := (i + round) % len(sides)
@@ -45,13 +53,27 @@ func (e effort) alternateAll(sides ...func() []float64) (medians [][]float64) {
 			}
 		}
 	}
-	medians = make([][]float64, len(sides))
-	for side, figures := range measured {
+	return measured
+}
+
+// medians returns the median of each figure, by side.
+func (m measurements) medians() [][]float64 {
+	medians := make([][]float64, len(m))
+	for side, figures := range m {
 		for _, rounds := range figures {
 			medians[side] = append(medians[side], median(rounds))
 		}
 	}
 	return medians
+}
+
+// ratios returns a figure of one side divided by that of another, for each round. A shared machine's speed changes within
+// a minute, so the two sides' medians may come from different speeds, whereas one round's figures mostly do not.
+func (m measurements) ratios(figure, ours, theirs int) (ratios []float64) {
+	for round, value := range m[ours][figure] {
+		ratios = append(ratios, value/m[theirs][figure][round])
+	}
+	return ratios
 }
 
 // liveBytes returns the size of the heap and stacks in use after garbage collection.

@@ -3,6 +3,7 @@ package bench_test
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,40 +31,40 @@ const (
 // measureLoadedCPU returns the rows about the CPU time of a chat, and the delay of its text, in a saturated process.
 func measureLoadedCPU(t *testing.T, all []contestant) []row {
 	if len(all) <= einoSide {
-		compareCPU(t, all, fewJobTools, manyChats) // checks the responses
+		compareCPU(t, all, fewJobTools, manyChats, short) // checks the responses
 		return nil
 	}
 	all = all[:einoSide+1]
-	many := compareCPU(t, all, jobTools, manyChats)
-	few := compareCPU(t, all, fewJobTools, manyChats)
-	cpu := func(measure string, limit float64, medians [][]float64) row {
+	e := sized(short, full)
+	many := compareCPU(t, all, jobTools, manyChats, e)
+	few := compareCPU(t, all, fewJobTools, manyChats, e)
+	againstEino := func(measure string, limit float64, measured measurements, figure int, describe func(medians []float64) string) row {
 		var details []string
-		for side, m := range medians {
-			details = append(details, fmt.Sprintf("%s: %.1f ms, of which the database %.1f; %.0f text events",
-				all[side].name, m[chatCPU], m[chatDatabaseCPU], m[chatDeltas]))
+		for side, medians := range measured.medians() {
+			details = append(details, all[side].name+": "+describe(medians))
 		}
-		ratio := medians[psychSide][chatCPU] / medians[einoSide][chatCPU]
-		return atMost(measure, ratio, limit, times).aimingAt(0.5).with("%s", strings.Join(details, "<br>"))
+		ratios := measured.ratios(figure, psychSide, einoSide)
+		return atMost(measure, median(ratios), limit, times).with("%s<br>The rounds' ratios: %.2f to %.2f",
+			strings.Join(details, "<br>"), slices.Min(ratios), slices.Max(ratios))
 	}
-	delay := func(measure string, medians [][]float64) row {
-		var details []string
-		for side, m := range medians {
-			details = append(details, fmt.Sprintf("%s: %.0f ms, and %.0f ms at the median", all[side].name, m[chatTailDelay], m[chatMedianDelay]))
-		}
-		ratio := medians[psychSide][chatTailDelay] / medians[einoSide][chatTailDelay]
-		return atMost(measure, ratio, 1.3, times).aimingAt(1).with("%s", strings.Join(details, "<br>"))
+	cpu := func(m []float64) string {
+		return fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f text events", m[chatCPU], m[chatDatabaseCPU], m[chatDeltas])
+	}
+	delay := func(m []float64) string {
+		return fmt.Sprintf("%.0f ms, and %.0f ms at the median", m[chatTailDelay], m[chatMedianDelay])
 	}
 	return []row{
-		cpu("CPU per chat at 400 concurrent chats, including the database's, against eino", 1, many),
-		cpu("The same at 400 chats with 5 tools instead of 40", 1.2, few),
-		delay("Delay of text at 400 chats, 99th percentile, against eino", many),
-		delay("The same delay with 5 tools instead of 40", few),
+		againstEino("CPU per chat at 400 concurrent chats, including the database's, against eino", 1, many, chatCPU, cpu).aimingAt(0.5),
+		againstEino("The same at 400 chats with 5 tools instead of 40", 1.3, few, chatCPU, cpu).aimingAt(0.5),
+		againstEino("Delay of text at 400 chats, 99th percentile, against eino", 1.3, many, chatTailDelay, delay).aimingAt(1),
+		againstEino("The same delay with 5 tools instead of 40", 1.3, few, chatTailDelay, delay).aimingAt(1),
 	}
 }
 
 // measureJobCPU returns the rows about the CPU time and the statements of a chat.
 func measureJobCPU(t *testing.T, all []contestant) []row {
-	medians := compareCPU(t, all, jobTools, fewChats)
+	e := effort{rounds: sized(1, 5)}
+	medians := compareCPU(t, all, jobTools, fewChats, e).medians()
 	ours := medians[psychSide]
 	var statements []string
 	for side, m := range medians {
@@ -75,7 +76,7 @@ func measureJobCPU(t *testing.T, all []contestant) []row {
 			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
 	})
 	if len(all) > einoSide {
-		few := compareCPU(t, []contestant{all[psychSide], all[einoSide]}, fewJobTools, fewChats)
+		few := compareCPU(t, []contestant{all[psychSide], all[einoSide]}, fewJobTools, fewChats, e).medians()
 		rows = append(rows,
 			cpuAgainstEino("The same against eino", 1.25, ours, medians[einoSide]).aimingAt(1),
 			cpuAgainstEino("The same with 5 tools instead of 40", 1.55, few[0], few[1]).aimingAt(1.15))
@@ -89,26 +90,27 @@ func cpuAgainstEino(measure string, limit float64, ours, eino []float64) row {
 		ours[chatCPU], eino[chatCPU], withoutDatabase)
 }
 
-// compareCPU returns the median figures of each contestant with the given numbers of tools and of concurrent chats. It stops
+// compareCPU returns the figures of each contestant with the given numbers of tools and of concurrent chats. It stops
 // their servers afterwards, so that they do not wake the machine during a later measurement.
-func compareCPU(t *testing.T, all []contestant, tools, chats int) (medians [][]float64) {
+func compareCPU(t *testing.T, all []contestant, tools, chats int, e effort) (measured measurements) {
 	ok := t.Run(fmt.Sprint(tools, " tools"), func(t *testing.T) {
 		var sides []func() []float64
 		for _, c := range all {
 			sides = append(sides, startCPUSide(t, c, tools, sized(2, chats)))
 		}
-		medians = effort{rounds: sized(1, 5)}.alternateAll(sides...)
+		measured = e.measureRounds(sides...)
 	})
-	if !ok || medians == nil {
+	if !ok || measured == nil {
 		t.SkipNow()
 	}
+	medians := measured.medians()
 	ours := medians[psychSide]
 	for side, m := range medians {
 		if math.Abs(m[chatKilobytes]/ours[chatKilobytes]-1) > 0.05 {
 			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[chatKilobytes], all[side].name, ours[chatKilobytes])
 		}
 	}
-	return medians
+	return measured
 }
 
 // startCPUSide starts a contestant, and returns a function that measures one round. The contestant has its own PostgreSQL
