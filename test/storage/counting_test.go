@@ -72,7 +72,7 @@ type countingSession struct {
 func count(ctx context.Context, statement string) (string, error) {
 	c := costOf(ctx)
 	// A request polls the stored configuration unless that was done very recently, which depends on the machine's speed.
-	if !strings.HasPrefix(statement, "SELECT revision, ") {
+	if !strings.HasPrefix(statement, "SELECT revision,") {
 		c.statements = append(c.statements, strings.Join(strings.Fields(statement), " "))
 	}
 	if c.before != nil {
