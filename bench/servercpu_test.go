@@ -70,7 +70,7 @@ func measureJobCPU(t *testing.T, all []contestant) []row {
 	for side, m := range medians {
 		statements = append(statements, fmt.Sprintf("%s: %.0f", all[side].name, m[chatStatements]))
 	}
-	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 2.8, all, func(side int) (float64, string) {
+	rows := againstFloor("CPU per chat at 20 concurrent chats, including the database's, against a minimal server", 2.8, all, func(side int) (float64, string) {
 		m := medians[side]
 		return m[chatCPU], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events",
 			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
@@ -119,7 +119,9 @@ func startCPUSide(t testing.TB, c contestant, tools, chats int) func() []float64
 	interval := sized(0, deltaInterval)
 	meter := pgcost.Start(t)
 	database := &databaseServer{postmaster: meter.Number(selectPostmaster)}
-	s := c.on(t, meter.URL, newJobPeersWith(t, tools))
+	peers := newJobPeersWith(t, tools)
+	peers.delays.isOn = true
+	s := c.on(t, meter.URL, peers)
 	s.load(chats, 2, 0) // warm-up
 	s.peers.delays.take()
 	s.peers.pace(func(jobStep, int) { time.Sleep(interval) })

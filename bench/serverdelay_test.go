@@ -16,6 +16,9 @@ type textMark struct {
 // textDelays measures the time from the model's write of each delta until the client has read it. The model and the
 // client are in this process, so they share a clock.
 type textDelays struct {
+	// isOn must be set before the first chat. Without it nothing is stored, because most groups never take the delays.
+	isOn bool
+
 	mu sync.Mutex
 	// sent holds the deltas of the messages in flight. A key's turn is 0.
 	sent     map[jobStep][]textMark
@@ -24,6 +27,9 @@ type textDelays struct {
 
 // addResponse stores when the model wrote each delta of a response. The lengths count from the response's start.
 func (d *textDelays) addResponse(step jobStep, deltas []textMark) {
+	if !d.isOn {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	step.turn = 0
@@ -67,7 +73,7 @@ func (d *textDelays) take() (p50, p99 time.Duration) {
 
 func TestTextDelays_CountEachDeltaOfAJoinedEvent(t *testing.T) {
 	at := func(length int, millisecond int64) textMark { return textMark{length, time.UnixMilli(millisecond)} }
-	var delays textDelays
+	delays := textDelays{isOn: true}
 	delays.addResponse(jobStep{chat: 1}, []textMark{at(4, 0), at(6, 10), at(9, 20)})
 	delays.addResponse(jobStep{chat: 2}, []textMark{at(4, 1)})
 	delays.addResponse(jobStep{chat: 1, turn: 1}, []textMark{at(3, 50)})

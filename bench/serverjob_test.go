@@ -73,7 +73,8 @@ type jobPeers struct {
 	// beforeDelta and duringCall set the pace. They are never nil.
 	beforeDelta atomic.Pointer[func(step jobStep, delta int)]
 	duringCall  func()
-	delays      textDelays
+
+	delays textDelays
 
 	mu                     sync.Mutex
 	requests, requestBytes int
